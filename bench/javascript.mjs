@@ -1,0 +1,80 @@
+// One turn of "scripts/bench.sh javascript". Its arguments are the client's module or "ioredis", the
+// server's address, the number of callers, and the duration in milliseconds. It prints one line of JSON.
+
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { createRequire } from 'node:module'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { pathToFileURL } from 'node:url'
+
+/**
+ * @typedef {object} Client
+ * @property {(group: string) => Promise<unknown>} increase
+ * @property {(group: string) => Promise<number>} read
+ * @property {() => unknown} close
+ */
+
+// The JIT compiler needs this long, and its threads count as CPU time of the process.
+const WARMUP_MS = 2000
+const GROUPS = 200
+
+/** @type {(module: string, address: string) => Promise<Client>} */
+async function tally(module, address) {
+  /** @type {typeof import('../sdk/js/src/index.js')} */
+  const { connect } = await import(pathToFileURL(module).href)
+  const client = connect(`http://${address}`)
+  return {
+    increase: (group) => client.increase(group, 'likes'),
+    read: async (group) => Number((await client.get(group)).likes ?? 0),
+    close: () => client.destroy(),
+  }
+}
+
+/** @type {(address: string) => Client} one pipeline is in flight, and the next has all calls that arrived meanwhile */
+function ioredis(address) {
+  const Redis = createRequire(new URL('../sdk/js/', import.meta.url))('ioredis')
+  const client = new Redis(`redis://${address}`, { enableAutoPipelining: true })
+  return {
+    increase: (group) => client.hincrby(group, 'likes', 1),
+    read: async (group) => Number(await client.hget(group, 'likes')),
+    close: () => client.disconnect(),
+  }
+}
+
+const [module, address, callers, durationMs] = process.argv.slice(2)
+const client = module === 'ioredis' ? ioredis(address) : await tally(module, address)
+const prefix = randomUUID().slice(0, 8)
+const groups = Array.from({ length: GROUPS }, (_, i) => `${prefix}:${i}`)
+/** @type {number[]} of the first caller, so that timing the calls costs next to nothing */
+const latenciesMs = []
+let calls = 0
+let running = true
+
+/** @param {boolean} timed */
+async function call(timed) {
+  while (running) {
+    const beganMs = timed ? performance.now() : 0
+    await client.increase(groups[calls++ % GROUPS])
+    if (timed) latenciesMs.push(performance.now() - beganMs)
+  }
+}
+
+const ended = Promise.all(Array.from({ length: Number(callers) }, (_, i) => call(i === 0)))
+await sleep(WARMUP_MS)
+latenciesMs.length = 0
+const before = { calls, cpu: process.cpuUsage(), ms: performance.now() }
+await sleep(Number(durationMs))
+const { user, system } = process.cpuUsage(before.cpu)
+const measured = calls - before.calls
+const perSecond = (1000 * measured) / (performance.now() - before.ms)
+running = false
+await ended
+
+const values = await Promise.all(groups.map(client.read))
+assert.equal(values.reduce((sum, value) => sum + value), calls, 'the counters differ from the number of calls')
+await client.close()
+
+latenciesMs.sort((a, b) => a - b)
+/** @param {number} share */
+const quantileNs = (share) => Math.round(latenciesMs[Math.floor(share * latenciesMs.length)] * 1e6)
+console.log(JSON.stringify({ perSecond, latency: { p50Ns: quantileNs(0.5), p99Ns: quantileNs(0.99) }, cpuMicroseconds: (user + system) / measured }))
