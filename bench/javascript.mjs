@@ -14,8 +14,8 @@ import { pathToFileURL } from 'node:url'
  * @property {() => unknown} close
  */
 
-// The JIT compiler needs this long, and its threads count as CPU time of the process.
-const WARMUP_MS = 2000
+// The JIT compiler is busy for so many calls, and its threads count as CPU time of the process.
+const WARMUP_CALLS = 100_000
 const GROUPS = 200
 
 /** @type {(module: string, address: string) => Promise<Client>} */
@@ -60,7 +60,7 @@ async function call(timed) {
 }
 
 const ended = Promise.all(Array.from({ length: Number(callers) }, (_, i) => call(i === 0)))
-await sleep(WARMUP_MS)
+while (calls < WARMUP_CALLS) await sleep(100)
 latenciesMs.length = 0
 const before = { calls, cpu: process.cpuUsage(), ms: performance.now() }
 await sleep(Number(durationMs))

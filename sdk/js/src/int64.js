@@ -4,6 +4,7 @@
 /* eslint-disable no-restricted-globals */
 
 import { TallyError } from './errors.js'
+import { mapValues } from './portable.js'
 
 export const HAS_BIGINT = typeof BigInt === 'function'
 
@@ -55,7 +56,7 @@ export function decodeInt64(text) {
  * @returns {Record<string, number | bigint>}
  */
 export function decodeCounters(counters) {
-  return Object.fromEntries(Object.entries(counters).map(([key, text]) => [key, decodeInt64(text)]))
+  return mapValues(counters, decodeInt64)
 }
 
 /** @param {unknown} value */

@@ -2,6 +2,7 @@
 
 import { TallyError } from './errors.js'
 import { encodeInt64 } from './int64.js'
+import { mapValues } from './portable.js'
 
 /**
  * @param {unknown} groupID
@@ -9,7 +10,7 @@ import { encodeInt64 } from './int64.js'
  */
 export function groupPath(groupID) {
   checkGroup(groupID)
-  return `/v1/groups/${encode('invalid_group', groupID)}`
+  return `/v1/groups/${encodeURIComponent(groupID)}`
 }
 
 /**
@@ -26,7 +27,7 @@ export function checkGroup(groupID) {
  */
 export function checkKey(key) {
   if (typeof key !== 'string' || key === '') throw TallyError.refused('invalid_key', 'key must be a non-empty string')
-  encode('invalid_key', key)
+  checkText('invalid_key', key)
 }
 
 /**
@@ -39,7 +40,7 @@ export function checkKey(key) {
 export function userOf(options, caller) {
   const user = 'user' in options ? options.user : caller
   if (typeof user !== 'string' || user === '') throw TallyError.refused('invalid_user', 'the user must be a non-empty string; connect with a userID or a token, or pass the option user')
-  encode('invalid_user', user)
+  checkText('invalid_user', user)
   return user
 }
 
@@ -86,7 +87,7 @@ export function withQuery(path, query) {
  */
 export function checkName(reason, what, name) {
   if (typeof name !== 'string' || name === '' || name === '.' || name === '..') throw TallyError.refused(reason, `${what} must be a non-empty string other than . and ..`)
-  encode(reason, name)
+  checkText(reason, name)
 }
 
 /** The longest time of a JavaScript timer. Longer ones would fire at once. */
@@ -106,7 +107,7 @@ export function isTimeout(ms) {
  */
 export function checkPrefix(prefix) {
   if (typeof prefix !== 'string') throw TallyError.refused('invalid_group', 'prefix is not a string; use \'\' for all groups')
-  encode('invalid_group', prefix)
+  checkText('invalid_group', prefix)
 }
 
 /** @param {unknown} ms */
@@ -227,9 +228,11 @@ function checkKeyList(keyList) {
  */
 export function encodeCounters(counters) {
   if (typeof counters !== 'object' || counters === null || Array.isArray(counters)) throw TallyError.refused('invalid_request', 'counters is not an object of keys and values')
-  const entries = Object.entries(counters)
-  if (entries.length === 0) throw TallyError.refused('invalid_request', 'counters is empty; name at least one key')
-  return Object.fromEntries(entries.map(([key, value]) => [encode('invalid_key', key) && key, encodeInt64(value, `the value of ${JSON.stringify(key)}`)]))
+  if (Object.keys(counters).length === 0) throw TallyError.refused('invalid_request', 'counters is empty; name at least one key')
+  return mapValues(/** @type {Record<string, unknown>} */ (counters), (value, key) => {
+    checkText('invalid_key', key)
+    return encodeInt64(value, `the value of "${key}"`)
+  })
 }
 
 /**
@@ -242,11 +245,7 @@ export function encodeCounters(counters) {
 export function encodeConditions(conditions) {
   // Without the hold, ttl would be that of the counter.
   if ('hold' in conditions && typeof conditions.hold !== 'string') throw TallyError.refused('invalid_request', 'hold is not a string')
-  return {
-    ...conditions,
-    ...('min' in conditions && { min: encodeInt64(conditions.min, 'min') }),
-    ...('max' in conditions && { max: encodeInt64(conditions.max, 'max') }),
-  }
+  return mapValues(/** @type {Record<string, unknown>} */ (conditions), (value, name) => (name === 'min' || name === 'max' ? encodeInt64(value, name) : value))
 }
 
 /**
@@ -279,7 +278,7 @@ export function encodeOperation(operation, index) {
       case 'contribute':
       case 'increase-contribution': {
         const { op, groupID: group, user: _, counters, ...conditions } = operation
-        return { ...encodeConditions(conditions), op, group, ...namedUser(operation), counters: encodeCounters(counters) }
+        return Object.assign({}, encodeConditions(conditions), { op, group }, namedUser(operation), { counters: encodeCounters(counters) })
       }
       case 'withdraw': {
         const { op, groupID: group, user: _, keyList: keys, ...others } = operation
@@ -290,7 +289,7 @@ export function encodeOperation(operation, index) {
       }
       default: {
         const { op, groupID: group, counters, ...conditions } = operation
-        return { ...encodeConditions(conditions), op, group, counters: encodeCounters(counters) }
+        return Object.assign({}, encodeConditions(conditions), { op, group, counters: encodeCounters(counters) })
       }
     }
   } catch (error) {
@@ -303,10 +302,6 @@ export function encodeOperation(operation, index) {
  * @param {string} reason the error for text with half a surrogate pair
  * @param {string} text
  */
-function encode(reason, text) {
-  try {
-    return encodeURIComponent(text)
-  } catch {
-    throw TallyError.refused(reason, `${JSON.stringify(text)} is no text: it has half of a surrogate pair`)
-  }
+function checkText(reason, text) {
+  if (/[\ud800-\udfff]/u.test(text)) throw TallyError.refused(reason, `${JSON.stringify(text)} is no text: it has half of a surrogate pair`)
 }

@@ -14,6 +14,40 @@ export function hasOwn(object, key) {
 }
 
 /**
+ * Returns an object with the same keys. It is several times as fast as Object.fromEntries.
+ *
+ * @template From, To
+ * @param {Record<string, From>} object
+ * @param {(value: From, key: string) => To} convert
+ * @returns {Record<string, To>}
+ */
+export function mapValues(object, convert) {
+  /** @type {Record<string, To>} */
+  let mapped = {}
+  for (const key of Object.keys(object)) {
+    const value = convert(object[key], key)
+    // Assigning this key would set the prototype, and so would a spread after React Native's Babel.
+    if (key === '__proto__') mapped = Object.fromEntries([...Object.entries(mapped), [key, value]])
+    else mapped[key] = value
+  }
+  return mapped
+}
+
+/**
+ * Returns a deep copy that has the same JSON, in a fraction of the time that parsing that would take.
+ *
+ * @template T
+ * @param {T} value
+ * @returns {T}
+ */
+export function copyJSON(value) {
+  const data = /** @type {any} */ (value)
+  if (typeof data !== 'object' || data === null) return value
+  if (typeof data.toJSON === 'function') return data.toJSON() // a counter can have this name, too
+  return Array.isArray(data) ? /** @type {any} */ (data.map(copyJSON)) : /** @type {any} */ (mapValues(data, copyJSON))
+}
+
+/**
  * Replaces URLSearchParams.
  *
  * @param {object} parameters

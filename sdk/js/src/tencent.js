@@ -152,8 +152,8 @@ export class Chat extends Client {
   async #changeOne(operation, options) {
     const { groupID, key, value, ...rest } = options ?? {}
     checkKey(key)
-    const { data } = await this.#changeMany(operation, { ...rest, groupID, counters: Object.fromEntries([[key, value]]) })
-    return respond({ ...data, key, value: data.counters[key] })
+    const { data } = await this.#changeMany(operation, Object.assign(rest, { groupID, counters: Object.fromEntries([[key, value]]) }))
+    return respond(Object.assign(data, { key, value: data.counters[key] }))
   }
 
   /**
@@ -165,7 +165,7 @@ export class Chat extends Client {
     checkGroup(groupID)
     if ('op' in conditions || 'group' in conditions) throw TallyError.refused('invalid_request', 'op and group belong to the operations of a batch; leave them out')
     const sent = encodeCounters(counters)
-    const [result] = await this.#calls.change([{ ...encodeConditions(conditions), counters: sent, op, group: groupID }], singleRequest, { signal, timeout, idempotencyKey, ...onceOf(options) }).catch(withoutOperation)
+    const [result] = await this.#calls.change([Object.assign({}, encodeConditions(conditions), { counters: sent, op, group: groupID })], singleRequest, { signal, timeout, idempotencyKey, ...onceOf(options) }).catch(withoutOperation)
     return respond(result)
   }
 }

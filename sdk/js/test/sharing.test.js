@@ -84,6 +84,45 @@ test('changes that wait share a bulk, and keep their own results', async (t) => 
   assert.equal(node.bulks()[0].headers['Idempotency-Key'], undefined)
 })
 
+test('a change that is aborted as soon as it is called is not sent', async (t) => {
+  const { node, all, add } = start(t)
+  const control = new AbortController()
+  const calls = add(2, 'g', { signal: control.signal })
+  control.abort()
+  assert.deepEqual((await all(calls)).map(({ reason, definite }) => [reason, definite]), Array(2).fill(['aborted', true]))
+  assert.deepEqual(node.requests, [])
+})
+
+test('a change is sent as it was at its call', async (t) => {
+  const { tally, node, all } = start(t)
+  const [exclusive, ttl] = [['a'], new Date(2e12)]
+  const call = tally.batch([/** @type {any} */ ({ op: 'increase', group: 'g', key: 'n', exclusive, ttl, hold: 'h', clamp: undefined })])
+  exclusive.push('b')
+  ttl.setTime(0)
+  await all([call])
+  assert.deepEqual(node.requests[0].body.operations, [{ op: 'increase', group: 'g', counters: { n: '1' }, exclusive: ['a'], ttl: new Date(2e12).toJSON(), hold: 'h' }])
+})
+
+test('a counter can have the name of a built-in property', async (t) => {
+  const { tally, node, all } = start(t)
+  for (const key of ['toJSON', '__proto__', 'constructor']) {
+    const result = { group: 'g', revision: 1, counters: { [key]: '1' } }
+    node.answer = (path) => Response.json(path === '/v1/query' ? { revision: 1, results: [result] } : result)
+    assert.deepEqual(await all([tally.increase('g', key)]), [{ value: 1 }])
+    assert.deepEqual(node.requests.at(-1)?.body.counters, result.counters)
+    assert.deepEqual(await all([tally.get('g'), tally.get('g')]), [{ [key]: 1 }, { [key]: 1 }])
+  }
+})
+
+test('a burst of reads asks for each group once, and encodes each read only a few times', async (t) => {
+  const { tally, node, all } = start(t)
+  node.answer = (_, { reads }) => Response.json({ revision: 1, results: reads.map((/** @type {any} */ { group }) => ({ group, counters: {} })) })
+  const { mock } = t.mock.method(JSON, 'stringify')
+  assert.deepEqual(await all(range(2000).map((i) => tally.get(`g${i % 1000}`))), Array(2000).fill({}))
+  assert.equal(node.requests.length, 10)
+  assert.ok(mock.callCount() < 4 * 2000, `${mock.callCount()} calls of JSON.stringify`)
+})
+
 test('with share: false, each call has its own request', async (t) => {
   const { tally, node, all, add } = start(t, { share: false })
   await all([...add(20), ...range(20).map((i) => tally.get(`g${i}`))])

@@ -22,6 +22,7 @@ import { Limit } from './limit.js'
  * @property {Attempt[]} attempts
  * @property {import('../transport/request.js').Request['answered']} answered reads the headers of the response
  * @property {(outcome: import('./limit.js').Outcome) => void} end must be called once
+ * @property {Promise<import('./sharing.js').Results>} [bulk] set by the first of several attempts, which sends them all
  */
 
 // Time limits in one lane differ by less than a fifth, because a bulk ends with the first of them.
@@ -62,7 +63,7 @@ export class Backlog {
         stopListening()
         resolve(turn)
       }
-      const waiter = { attempt, queuedMs: Date.now(), timeoutMs, attemptMs: timeLeftMs(attempt), start }
+      const waiter = { attempt, queuedMs: Date.now(), timeoutMs, attemptMs: timeLeftMs(attempt), start, older: undefined, newer: undefined }
       lane.add(waiter)
       this.#advance()
     })

@@ -1,51 +1,34 @@
 /**
- * @template T
- * @typedef {{value: T, older?: Link<T>, newer?: Link<T>}} Link
- */
-
-/**
- * A list that shows both ends, and removes any value in constant time.
+ * A list that shows both ends, and removes any value in constant time. The values have the links.
  *
- * @template T
+ * @template {{older?: T, newer?: T}} T
  */
 export class Deque {
-  /** @type {Map<T, Link<T>>} */
-  #links = new Map()
-  /** @type {Link<T> | undefined} */
-  #oldest
-  /** @type {Link<T> | undefined} */
-  #newest
-
-  get size() {
-    return this.#links.size
-  }
-
-  get oldest() {
-    return this.#oldest?.value
-  }
-
-  get newest() {
-    return this.#newest?.value
-  }
+  size = 0
+  /** @type {T | undefined} */
+  oldest
+  /** @type {T | undefined} */
+  newest
 
   /** @param {T} value */
   push(value) {
-    const link = { value, older: this.#newest, newer: undefined }
-    if (this.#newest) this.#newest.newer = link
-    this.#newest = link
-    this.#oldest ??= link
-    this.#links.set(value, link)
+    value.older = this.newest
+    if (this.newest) this.newest.newer = value
+    this.newest = value
+    this.oldest ??= value
+    this.size++
   }
 
   /** @param {T} value need not be in the list */
   delete(value) {
-    const link = this.#links.get(value)
-    if (!link) return
-    this.#links.delete(value)
-    const { older, newer } = link
+    const { older, newer } = value
+    if (!older && value !== this.oldest) return
     if (older) older.newer = newer
-    else this.#oldest = newer
+    else this.oldest = newer
     if (newer) newer.older = older
-    else this.#newest = older
+    else this.newest = older
+    // Otherwise one value in the garbage collector's old generation would keep all later ones alive.
+    value.older = value.newer = undefined
+    this.size--
   }
 }

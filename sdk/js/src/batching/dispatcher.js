@@ -8,7 +8,7 @@ import { Sharing } from './sharing.js'
 /**
  * @typedef {import('../calls/attempt.js').Attempt} Attempt
  * @typedef {import('./backlog.js').Turn} Turn
- * @typedef {import('./sharing.js').Results} Results
+ * @typedef {import('./sharing.js').Result} Result
  */
 
 /**
@@ -27,8 +27,6 @@ export class Dispatcher {
   /** Stale reads have their own queue, because they need no leader. */
   #staleBacklog
   #sharing
-  /** @type {WeakMap<Turn, Promise<Results>>} */
-  #bulks = new WeakMap()
   /** @type {Set<Turn | undefined>} the turns whose requests are in flight */
   #flying = new Set()
   #context
@@ -65,8 +63,9 @@ export class Dispatcher {
     const backlog = STALE.test(attempt.request.path) ? this.#staleBacklog : this.#backlog
     let turn = await backlog.wait(attempt, this.#sharing.partyOf(attempt))
     if (turn && turn.attempts.length > 1) {
-      const reply = await this.#sendShared(attempt, turn)
+      const { reply, error, alone } = await this.#sendShared(attempt, turn)
       if (reply) return reply
+      if (!alone) throw error
       attempt.isRetry = true
       turn = await backlog.wait(attempt)
     }
@@ -96,18 +95,14 @@ export class Dispatcher {
     return this.#context.run(turn, async () => send()).finally(() => this.#flying.delete(turn))
   }
 
-  /** @type {(attempt: Attempt, turn: Turn) => Promise<any>} returns undefined if the attempt must go alone */
-  async #sendShared(attempt, turn) {
-    const bulk = this.#bulks.get(turn) ?? this.#sendBulk(turn)
-    this.#bulks.set(turn, bulk)
+  /** @type {(attempt: Attempt, turn: Turn) => Result | Promise<Result>} */
+  #sendShared(attempt, turn) {
+    const bulk = (turn.bulk ??= this.#sendBulk(turn))
     const { scope, visit } = attempt
-    if (!visit) return undefined // its call has just ended
-    const results = await scope.wait(bulk).catch((cause) => {
+    if (!visit) return { alone: true } // its call has just ended
+    return scope.wait(bulk).then((results) => results.get(attempt) ?? {}, (cause) => {
       throw new TallyError('timeout', `${visit.endpoint} did not answer in time`, { definite: false, cause })
     })
-    const { reply, error, alone } = results.get(attempt) ?? {}
-    if (reply || alone) return reply
-    throw error
   }
 
   /** @param {Turn} turn */

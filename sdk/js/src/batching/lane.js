@@ -12,6 +12,8 @@ import { CHANGES_MAX, CHARACTERS_MAX } from './sharing.js'
  * @property {number} timeoutMs the time that its call had left then
  * @property {number} attemptMs how much of that it waits for a response
  * @property {(turn: import('./backlog.js').Turn) => void} start
+ * @property {Waiter} [older] its neighbors in the lane
+ * @property {Waiter} [newer]
  */
 
 // With so many requests in flight, the next one lingers for more changes.
@@ -118,7 +120,7 @@ export class Lane {
       if (taken.length > 0 && Math.abs(waiter.queuedMs - taken[0].queuedMs) > waiter.timeoutMs / 4) break
       this.#remove(waiter)
       taken.push(waiter)
-      characters += waiter.attempt.request.inBulk?.body?.length ?? 0
+      characters += waiter.attempt.request.body?.length ?? 0
     }
     return taken
   }

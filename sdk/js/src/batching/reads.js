@@ -1,7 +1,8 @@
 import { TallyError, givenUp, isNextInterruption } from '../errors.js'
 import { TIMEOUT_MAX_MS } from '../parameters.js'
 import { inNextServer, inPage, inWorkers } from '../platform.js'
-import { PartList, queryRequest } from '../requests/queries.js'
+import { copyJSON } from '../portable.js'
+import { PartList, namesOf, queryRequest } from '../requests/queries.js'
 import { decodeProblem, isRefused } from '../transport/request.js'
 import { Scope } from '../scope.js'
 
@@ -86,7 +87,8 @@ export class Reads {
     const queries = []
     for (const waiting of this.#waiting.splice(0)) {
       const { read, identity } = waiting
-      let query = queries.find(({ list, members: [first] }) => first.identity === identity && first.read.consistency === read.consistency && list.fits(read.parts))
+      const names = namesOf(read.parts)
+      let query = queries.find(({ list, members: [first] }) => first.identity === identity && first.read.consistency === read.consistency && list.fits(read.parts, names))
       if (!query) queries.push((query = { list: new PartList(), members: [] }))
       query.list.add(read.parts)
       query.members.push(waiting)
@@ -175,7 +177,7 @@ function sendAlone(member) {
  * @param {any[]} results of its parts
  */
 function answer(member, revision, results) {
-  const copies = JSON.parse(JSON.stringify(results)) // other reads may have the same parts
+  const copies = copyJSON(results) // other reads may have the same parts
   if (member.read.isQuery) return member.resolve({ revision, results: copies })
   const error = decodeProblem(copies[0].error)
   if (!error) member.resolve(copies[0])

@@ -52,8 +52,8 @@ export class Sharing {
    * @param {Attempt} attempt
    */
   partyOf(attempt) {
-    const { request: { inBulk }, headers } = attempt
-    if (!inBulk || String(inBulk.body).length > CHANGE_CHARACTERS_MAX) return undefined
+    const { request: { inBulk, body }, headers } = attempt
+    if (!inBulk || String(body).length > CHANGE_CHARACTERS_MAX) return undefined
     if (timeLeftMs(attempt) < WAIT_MIN_MS || Date.now() < this.#support.noBulksMs) return undefined
     return `${headers.Authorization ?? ''}\n${headers['X-Tally-User'] ?? ''}`
   }
@@ -134,8 +134,7 @@ function recordFailure(support, error) {
 
 /** @param {Attempt[]} attempts */
 function bulkHeaders(attempts) {
-  const { 'Idempotency-Key': _, ...headers } = attempts[0].headers
-  return { ...headers, ...timeoutHeader(Math.min(...attempts.map(timeLeftMs))) }
+  return { ...attempts[0].headers, ...timeoutHeader(Math.min(...attempts.map(timeLeftMs))) }
 }
 
 /**
@@ -143,9 +142,8 @@ function bulkHeaders(attempts) {
  * @returns {Request}
  */
 function bulkRequest(attempts) {
-  const batches = attempts.map(({ request }) => /** @type {Request} */ (request.inBulk))
-  const changes = attempts.map(({ headers }, i) => `{"idempotencyKey":${JSON.stringify(headers['Idempotency-Key'])},${String(batches[i].body).slice(1)}`)
-  const isResult = (/** @type {any} */ result, /** @type {number} */ i) => (result.error ? decodeProblem(result.error) : batches[i].accepts(result))
+  const changes = attempts.map(({ key, request }) => `{"idempotencyKey":${JSON.stringify(key)},${String(request.body).slice(1)}`)
+  const isResult = (/** @type {any} */ result, /** @type {number} */ i) => (result.error ? decodeProblem(result.error) : attempts[i].request.accepts(result))
   const accepts = (/** @type {any} */ { results }) => results.length === attempts.length && results.every(isResult)
   return { method: 'POST', path: '/v1/bulk?int64=string', body: `{"changes":[${changes.join()}]}`, mutates: true, accepts }
 }
@@ -156,11 +154,11 @@ function bulkRequest(attempts) {
  * @returns {Result}
  */
 function resultOf(attempt, reply) {
-  const error = decodeProblem(reply.error, reply.retryAfter && reply.retryAfter * 1000)
+  const error = reply.error && decodeProblem(reply.error, reply.retryAfter && reply.retryAfter * 1000)
   if (!error) return { reply }
   if (reply.busy) return { error } // a request for each change would add to the load
   // An earlier attempt may have gone alone. To the nodes, that is another request.
-  if (error.reason === 'idempotency_key_reused' && attempt.request.asBatch) return { error, alone: true }
+  if (error.reason === 'idempotency_key_reused' && attempt.request.single) return { error, alone: true }
   // A bulk refuses a change that would have to wait for its group. Alone, it can wait, if there is time.
   if (error.reason === 'overloaded' && error.definite && timeLeftMs(attempt) >= WAIT_MIN_MS) return { error, alone: true }
   return { error }

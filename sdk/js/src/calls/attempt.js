@@ -5,7 +5,8 @@ import { send } from '../transport/request.js'
  *
  * @typedef {object} Attempt one try of a call. Its node is chosen when it is sent.
  * @property {import('../transport/request.js').Request} request
- * @property {import('../transport/request.js').Headers} headers with the idempotency key
+ * @property {import('../transport/request.js').Headers} headers of the caller
+ * @property {string} [key] the idempotency key
  * @property {import('../scope.js').Scope} scope of the call
  * @property {number} timeoutMs how long to wait for the response
  * @property {boolean} isRetry
@@ -39,9 +40,9 @@ export function timeoutHeader(leftMs) {
  * @param {import('../transport/request.js').Request} [request] replaces the attempt's
  */
 export function sendAlone(attempt, endpoints, request = attempt.request) {
-  const { headers, scope, timeoutMs } = attempt
+  const { headers, key, scope, timeoutMs } = attempt
   attempt.visit = endpoints.visit(request.mutates)
   // Reads do not send the time limit, because browsers would need a preflight request for it.
-  const all = request.mutates ? { ...headers, ...timeoutHeader(timeLeftMs(attempt)) } : headers
-  return send(attempt.visit.endpoint, request, all, scope, timeoutMs)
+  const all = request.mutates ? Object.assign({}, headers, request.headers, key && { 'Idempotency-Key': key }, timeoutHeader(timeLeftMs(attempt))) : headers
+  return send(attempt.visit.endpoint, Object.assign({}, request, request.single?.()), all, scope, timeoutMs)
 }

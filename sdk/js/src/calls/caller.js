@@ -9,7 +9,6 @@ import { mintUUIDv7, timeOfUUIDv7 } from './uuidv7.js'
 /**
  * @typedef {import('./attempt.js').Attempt} Attempt
  * @typedef {import('../transport/request.js').Request} Request
- * @typedef {import('../transport/request.js').Headers} Headers
  * @typedef {import('../identity/credentials.js').Identity} Identity
  *
  * @typedef {object} CallOptions
@@ -90,9 +89,9 @@ export class Caller {
     let renewed = false
     const begun = this.#endpoints.visit(request.mutates)
     while (!scope.aborted) {
-      const headers = attempts.begin(request.mutates ? { ...identity.headers, ...request.headers } : identity.headers)
+      const key = attempts.begin()
       /** @type {Attempt} */
-      const attempt = { request, headers, scope, timeoutMs: this.#attemptMs, isRetry: attempts.isRetry }
+      const attempt = { request, headers: identity.headers, key, scope, timeoutMs: this.#attemptMs, isRetry: attempts.isRetry, visit: undefined }
       try {
         if (!this.#dispatcher) return await sendAlone(attempt, this.#endpoints)
         const reply = await this.#dispatcher.send(attempt)
@@ -111,9 +110,9 @@ export class Caller {
           }
           this.#unauthenticated(identity)
         }
-        if (error.reason === 'idempotency_key_reused' && request.asBatch) {
+        if (error.reason === 'idempotency_key_reused' && request.single) {
           // An earlier attempt may have been a batch in a bulk. To the nodes, that is another request.
-          request = { ...request, ...request.asBatch(), asBatch: undefined }
+          request = { ...request, single: undefined }
           continue
         }
         const tookMs = Date.now() - visit.sentMs
@@ -129,12 +128,14 @@ export class Caller {
           case 'new key':
             attempts.renew(mintUUIDv7(this.#clock.now()))
             continue
-          case 'retry':
-            if (error.status === 429 && !attempts.inDoubt && await request.handOver?.(error)) throw error
+          case 'retry': {
+            const reply = error.status === 429 && !attempts.inDoubt && await request.handOver?.(error)
+            if (reply) return reply
             this.#judgeNode(visit, attempt, error)
             request.retrying?.(error)
             await this.#pause(attempts.wait(this.#endpoints.count, visit.endpoint !== this.#endpoints.current, scope.remainingMs), scope)
             renewed = false
+          }
         }
       }
     }
@@ -207,14 +208,10 @@ class Attempts {
     this.#last ??= new TallyError('overloaded', 'calls arrive faster than the cluster answers them, so this one was not sent', { code: NETWORK_TIMEOUT })
   }
 
-  /**
-   * Records that an attempt begins, and returns its headers.
-   *
-   * @param {Headers} identity
-   */
-  begin(identity) {
+  /** Records that an attempt begins, and returns its idempotency key. */
+  begin() {
     if (this.#key !== undefined) this.#request.journal?.sending(this.#key)
-    return this.#key === undefined ? identity : { ...identity, 'Idempotency-Key': this.#key }
+    return this.#key
   }
 
   /**

@@ -2,6 +2,7 @@ import { TallyError } from '../errors.js'
 import { CLICK } from '../names.js'
 import { checkIdempotencyKey, checkOptions } from '../parameters.js'
 import { inPage } from '../platform.js'
+import { copyJSON } from '../portable.js'
 import { Scope } from '../scope.js'
 import { batchRequest, byCaller, decodeResult } from '../requests/change.js'
 import { changeOnce, onceOf } from '../requests/once.js'
@@ -114,29 +115,21 @@ export class Calls {
     const reads = this.#reads
     if (!reads) return this.session.caller.call(read.request, identity, scope)
     if (!this.#proves) return reads.read(read, identity, scope)
-    return this.#callUntilLimited(read.request, identity, scope, () => reads.read(read, identity, scope))
+    return this.#callUntilLimited({ ...read.request }, identity, scope, () => reads.read(read, identity, scope))
   }
 
   /**
    * Makes a call alone. At the rate limit it continues with combine, if it may share a request.
    *
-   * @param {Request} request
+   * @param {Request} request is changed
    * @param {Identity} identity
    * @param {import('../scope.js').Scope} scope
    * @param {(refusal: TallyError) => Promise<any>} combine
    */
-  async #callUntilLimited(request, identity, scope, combine) {
-    let handed = false
-    const handOver = async (/** @type {TallyError} */ refusal) => {
-      handed = this.#proves ? await this.#proves(refusal, identity) : !this.#separate
-      return handed
-    }
-    try {
-      return await this.session.caller.call({ ...request, patient: true, handOver }, identity, scope)
-    } catch (error) {
-      if (!handed) throw error
-      return combine(/** @type {TallyError} */ (error))
-    }
+  #callUntilLimited(request, identity, scope, combine) {
+    request.patient = true
+    request.handOver = async (refusal) => (this.#proves ? await this.#proves(refusal, identity) : !this.#separate) && combine(refusal)
+    return this.session.caller.call(request, identity, scope)
   }
 
   /**
@@ -153,52 +146,40 @@ export class Calls {
    * Makes a change with a short name, and returns its plain result. By default it sends a batch,
    * because no path can have every key and user.
    *
-   * @param {{op: string, group: string, key?: string, value?: import('../../types/index.d.ts').Int64, hold?: string} & ChangeOptions} options
+   * @param {{op: string, group: string, key?: string, value?: import('../../types/index.d.ts').Int64, hold?: string}} call
+   * @param {ChangeOptions} [options]
    * @param {(operations: Operation[]) => Request} [requestOf]
    */
-  async changeShort(options, requestOf = batchRequest) {
-    const { signal, timeout, idempotencyKey, once: _, ...call } = options
-    const { operation, plain } = encodeCall(call, 0)
-    const [result] = await this.change([operation], requestOf, { signal, timeout, idempotencyKey, ...onceOf(options), patient: true, click: CLICK in options })
+  async changeShort(call, options, requestOf = batchRequest) {
+    const { signal, timeout, idempotencyKey, once: _, ...fields } = checkOptions(options)
+    const { operation, plain } = encodeCall(Object.assign(fields, call), 0)
+    const [result] = await this.change([operation], requestOf, { signal, timeout, idempotencyKey, once: onceOf(options).once, patient: true, click: CLICK in fields })
     return plain(result)
   }
 
   /**
    * Makes a change once its groups are watched, so that the client receives the events of its own
-   * change.
+   * change. It can also throw at once, so call it from an async function.
    *
    * @param {Operation[]} given
    * @param {(operations: Operation[]) => Request} requestOf
    * @param {Omit<ChangeOptions, 'once'> & {once?: import('../requests/once.js').Once, patient?: boolean, click?: boolean}} options patient waits if the user is over the rate limit
    * @returns {Promise<any[]>} the result of each operation
    */
-  async change(given, requestOf, { once, ...options }) {
-    if (once) return changeOnce(once, given, (operations, asBatch) => this.change(operations, asBatch, options))
-    const { signal, timeout, idempotencyKey, patient = false, click } = options
+  change(given, requestOf, { signal, timeout, idempotencyKey, once, patient = false, click }) {
+    if (once) return changeOnce(once, given, (operations, asBatch) => this.change(operations, asBatch, { signal, timeout, idempotencyKey, patient, click }))
     const { session } = this
     session.requireReady(idempotencyKey)
     if (idempotencyKey !== undefined) checkIdempotencyKey(idempotencyKey)
-    /** @type {Operation[]} a copy, because the caller may change its own */
-    const operations = JSON.parse(JSON.stringify(given))
+    const operations = copyJSON(given) // the caller may change its own
     const queued = inPage() || click || (this.#guest && patient && !this.#separate)
-    const reply = await session.within({ signal, timeout }, (scope) => {
+    return session.within({ signal, timeout }, (scope) => {
       const change = { operations, requestOf, scope, patient, hasSignal: signal !== undefined, idempotencyKey }
       return queued ? this.#sendQueued(change) : session.credentials.use({ needsUser: true, scope, idempotencyKey }, (identity) => this.#sendAtOnce(change, identity))
+    }).then((reply) => {
+      session.changes.emit('changed', reply)
+      return (reply.results ?? [reply]).map(decodeResult)
     })
-    session.changes.emit('changed', reply)
-    return (reply.results ?? [reply]).map(decodeResult)
-  }
-
-  /**
-   * Returns the operations of a change with their user, once their groups are watched.
-   *
-   * @param {Change} change
-   * @param {Identity} identity
-   */
-  async #prepare({ operations, scope }, identity) {
-    const named = byCaller(operations, identity.user)
-    await this.following.watchFirst([...new Set(operations.map(({ group }) => group))], scope)
-    return named
   }
 
   /**
@@ -211,10 +192,11 @@ export class Calls {
     const { scope, patient, idempotencyKey } = change
     const mayQueue = patient && !this.#separate && idempotencyKey === undefined
     if (mayQueue && this.#limited && this.#limited.user === identity.user) return this.#sendQueued(change, identity)
-    const operations = await this.#prepare(change, identity)
+    const operations = byCaller(change.operations, identity.user)
+    await this.following.watchFirst(operations, scope)
     const request = change.requestOf(operations)
     // The nodes may know the caller's key from a request that was no batch, and a bulk has only batches.
-    if (this.#bulks && (idempotencyKey === undefined || !request.asBatch)) request.inBulk = request.asBatch?.() ?? request
+    request.inBulk = this.#bulks && (idempotencyKey === undefined || !request.single)
     if (idempotencyKey !== undefined) return this.#repeats.send(idempotencyKey, operations, request, identity, scope)
     if (!patient) return this.session.caller.call(request, identity, scope)
     return this.#callUntilLimited(request, identity, scope, (error) => {
@@ -246,10 +228,12 @@ export class Calls {
     const { requestOf, scope, hasSignal, idempotencyKey } = change
     const { credentials } = this.session
     const key = idempotencyKey === undefined ? undefined : this.#repeats.requestKey(idempotencyKey)
-    const pending = this.#queue.add(change.operations, requestOf !== batchRequest, { scope, key, hurried: hasSignal, patient: change.patient && key === undefined })
+    // The queue compares operations with stored ones, which have no undefined fields.
+    const pending = this.#queue.add(JSON.parse(JSON.stringify(change.operations)), requestOf !== batchRequest, { scope, key, hurried: hasSignal, patient: change.patient && key === undefined })
     const send = async (/** @type {Identity} */ identity) => {
       pending.bind(identity, credentials.isGuest)
-      const operations = await this.#prepare(change, identity)
+      const operations = byCaller(change.operations, identity.user)
+      await this.following.watchFirst(operations, scope)
       if (idempotencyKey === undefined) return this.#queue.turn(pending)
       await this.#queue.turn(pending).catch((error) => {
         throw TallyError.outcomeUnknown(error, idempotencyKey)

@@ -4,7 +4,7 @@
 //   +---------------------------------------------------------------+
 //   |                    Unix time in milliseconds                  |
 //   +-------------------------------+-------+-----------------------+
-//   |      ... 48 bits of it        |   7   |        random         |
+//   |      ... 48 bits of it        |   7   |        counter        |
 //   +---+---------------------------+-------+-----------------------+
 //   | 2 |                         random                            |
 //   +---+-----------------------------------------------------------+
@@ -13,19 +13,29 @@
 
 import { uniqueBytes } from '../platform.js'
 
+// Random bytes cost more than the rest of a batched call. So the keys of one millisecond share theirs,
+// and differ in the counter (section 6.2).
+let lastMs = -1
+let head = ''
+let tail = ''
+let versionAndCounter = 0
+
 /**
  * @param {number} timeMs Unix milliseconds
  * @returns {string}
  */
 export function mintUUIDv7(timeMs) {
-  const bytes = uniqueBytes()
-  const view = new DataView(bytes.buffer)
-  view.setUint16(0, Math.floor(timeMs / 2 ** 32))
-  view.setUint32(2, timeMs % 2 ** 32)
-  bytes[6] = (bytes[6] & 0x0f) | 0x70
-  bytes[8] = (bytes[8] & 0x3f) | 0x80
-  const hex = Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')
-  return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join('-')
+  if (timeMs !== lastMs || versionAndCounter > 0x7fff) {
+    const bytes = uniqueBytes()
+    bytes[8] = (bytes[8] & 0x3f) | 0x80
+    const random = Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')
+    const time = Math.floor(timeMs).toString(16).padStart(12, '0')
+    head = `${time.slice(0, 8)}-${time.slice(8)}-`
+    tail = `-${random.slice(16, 20)}-${random.slice(20)}`
+    lastMs = timeMs
+    versionAndCounter = 0x7000
+  }
+  return head + (versionAndCounter++).toString(16) + tail
 }
 
 /**

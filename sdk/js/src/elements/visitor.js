@@ -52,12 +52,12 @@ export class Visitor {
 
   /** @type {import('../requests/contributions.js').Contributions['contribute']} */
   contribute(group, key, options) {
-    return this.#calls.changeShort({ ...options, op: 'contribute', group, key })
+    return this.#calls.changeShort({ op: 'contribute', group, key }, options)
   }
 
   /** @type {import('../requests/contributions.js').Contributions['withdraw']} */
   withdraw(group, key, options) {
-    return this.#calls.changeShort({ ...options, op: 'withdraw', group, key })
+    return this.#calls.changeShort({ op: 'withdraw', group, key }, options)
   }
 }
 

@@ -108,8 +108,12 @@ export class Credentials {
    * @param {(identity: Identity) => Promise<T>} run
    * @returns {Promise<T>}
    */
-  async use({ needsUser, scope, idempotencyKey }, run) {
-    if (!this.renews) return run(this.#identity)
+  use(call, run) {
+    return this.renews ? this.#useRenewed(call, run) : run(this.#identity)
+  }
+
+  /** @type {Credentials['use']} */
+  async #useRenewed({ needsUser, scope, idempotencyKey }, run) {
     const term = this.#term.signal
     const prepare = async () => {
       await this.prepare(needsUser)

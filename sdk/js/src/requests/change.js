@@ -22,7 +22,7 @@ const CONTRIBUTIONS = ['contribute', 'increase-contribution', 'withdraw']
 export function byCaller(operations, caller) {
   return operations.map((operation, i) => {
     try {
-      return CONTRIBUTIONS.includes(operation.op) ? { ...operation, user: userOf(operation, caller) } : operation
+      return CONTRIBUTIONS.includes(operation.op) ? Object.assign({}, operation, { user: userOf(operation, caller) }) : operation
     } catch (error) {
       throw error instanceof TallyError ? error.at(i) : error
     }
@@ -39,18 +39,22 @@ export function batchRequest(operations) {
 }
 
 /**
- * Returns the request for a set, an increase or a decrease. It is a batch if the group cannot be in a
- * path. Some proxies decode paths, and then the group "/a" is "a".
+ * Returns the request for a set, an increase or a decrease. Outside a bulk it is no batch, unless the
+ * group cannot be in a path. Some proxies decode paths, and then the group "/a" is "a".
  *
  * @param {Operation[]} operations exactly one
  * @returns {Request}
  */
 export function singleRequest(operations) {
-  const [{ op, group, ...change }] = operations
-  if (group.includes('/')) return batchRequest(operations)
-  const accepts = (/** @type {any} */ reply) => areCounters(reply, group) && Object.keys(change.counters ?? {}).every((key) => hasOwn(reply.counters, key))
-  const [method, action] = op === 'set' ? ['PUT', 'counters'] : ['POST', op]
-  return { method, path: `${groupPath(group)}/${action}?int64=string`, body: JSON.stringify(change), mutates: true, accepts, asBatch: () => batchRequest(operations) }
+  const request = batchRequest(operations)
+  if (operations[0].group.includes('/')) return request
+  request.single = () => {
+    const [{ op, group, ...change }] = operations
+    const accepts = (/** @type {any} */ reply) => areCounters(reply, group) && Object.keys(change.counters ?? {}).every((key) => hasOwn(reply.counters, key))
+    const [method, action] = op === 'set' ? ['PUT', 'counters'] : ['POST', op]
+    return { method, path: `${groupPath(group)}/${action}?int64=string`, body: JSON.stringify(change), accepts }
+  }
+  return request
 }
 
 /**
@@ -59,9 +63,9 @@ export function singleRequest(operations) {
  * @param {any} result
  * @param {Operation} operation
  */
-function isResult(result, { op, group, user, counters = {}, keys = Object.keys(counters) }) {
+function isResult(result, { op, group, user, counters = {}, keys }) {
   if (op === 'once' || op === 'require') return result.group === group
-  if (user !== undefined) return areContributions(result, group, keys)
+  if (user !== undefined) return areContributions(result, group, keys ?? Object.keys(counters))
   return (op === 'delete' ? areDeleted : op === 'confirm' || op === 'release' ? areEnded : areCounters)(result, group)
 }
 

@@ -29,8 +29,8 @@ export class Contributions {
    * @param {string} key
    * @param {ContributeOptions & import('../../types/index.d.ts').Best} [options]
    */
-  async contribute(group, key, options) {
-    return this.#calls.changeShort({ ...checkOptions(options), op: 'contribute', group, key })
+  contribute(group, key, options) {
+    return this.#calls.changeShort({ op: 'contribute', group, key }, options)
   }
 
   /**
@@ -38,8 +38,8 @@ export class Contributions {
    * @param {string} key
    * @param {ContributeOptions} [options]
    */
-  async increaseContribution(group, key, options) {
-    return this.#calls.changeShort({ ...checkOptions(options), op: 'increaseContribution', group, key })
+  increaseContribution(group, key, options) {
+    return this.#calls.changeShort({ op: 'increaseContribution', group, key }, options)
   }
 
   /**
@@ -47,8 +47,8 @@ export class Contributions {
    * @param {string} key
    * @param {Contributor & ChangeOptions} [options]
    */
-  async withdraw(group, key, options) {
-    return this.#calls.changeShort({ ...checkOptions(options), op: 'withdraw', group, key })
+  withdraw(group, key, options) {
+    return this.#calls.changeShort({ op: 'withdraw', group, key }, options)
   }
 
   /**

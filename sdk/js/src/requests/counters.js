@@ -6,6 +6,7 @@ import { batchRequest, singleRequest, withoutOperation } from './change.js'
 import { onceOf } from './once.js'
 import { query } from './queries.js'
 import { areCounters, decodeHold } from './replies.js'
+import { encodeRequirement } from './require.js'
 import { encodeCall } from './short.js'
 
 /**
@@ -30,8 +31,8 @@ export class Counters {
    * @param {string} key
    * @param {{value?: Int64} & Conditions & ChangeOptions} [options]
    */
-  async increase(group, key, options) {
-    return this.#changeCounter({ ...checkOptions(options), op: 'increase', group, key })
+  increase(group, key, options) {
+    return this.#changeCounter({ op: 'increase', group, key }, options)
   }
 
   /**
@@ -39,8 +40,8 @@ export class Counters {
    * @param {string} key
    * @param {{value?: Int64} & Conditions & ChangeOptions} [options]
    */
-  async decrease(group, key, options) {
-    return this.#changeCounter({ ...checkOptions(options), op: 'decrease', group, key })
+  decrease(group, key, options) {
+    return this.#changeCounter({ op: 'decrease', group, key }, options)
   }
 
   /**
@@ -49,8 +50,8 @@ export class Counters {
    * @param {Int64} value
    * @param {import('../../types/index.d.ts').Expiry & import('../../types/index.d.ts').Existing & import('../../types/index.d.ts').Best & ChangeOptions} [options]
    */
-  async set(group, key, value, options) {
-    return this.#changeCounter({ ...checkOptions(options), op: 'set', group, key, value })
+  set(group, key, value, options) {
+    return this.#changeCounter({ op: 'set', group, key, value }, options)
   }
 
   /**
@@ -70,8 +71,8 @@ export class Counters {
    * @param {string} key
    * @param {ChangeOptions} [options]
    */
-  async delete(group, key, options) {
-    return this.#calls.changeShort({ ...checkOptions(options), op: 'delete', group, key })
+  delete(group, key, options) {
+    return this.#calls.changeShort({ op: 'delete', group, key }, options)
   }
 
   /**
@@ -80,7 +81,7 @@ export class Counters {
    * @param {import('../../types/index.d.ts').Settlement & ChangeOptions} [options]
    */
   async confirmHold(group, hold, options) {
-    return this.#calls.changeShort({ ...checkOptions(options, '{counters: {tokens: 1200}}'), op: 'confirmHold', group, hold })
+    return this.#calls.changeShort({ op: 'confirmHold', group, hold }, checkOptions(options, '{counters: {tokens: 1200}}'))
   }
 
   /**
@@ -88,8 +89,8 @@ export class Counters {
    * @param {string} hold
    * @param {ChangeOptions} [options]
    */
-  async releaseHold(group, hold, options) {
-    return this.#calls.changeShort({ ...checkOptions(options), op: 'releaseHold', group, hold })
+  releaseHold(group, hold, options) {
+    return this.#calls.changeShort({ op: 'releaseHold', group, hold }, options)
   }
 
   /**
@@ -101,7 +102,7 @@ export class Counters {
     const { signal, timeout, idempotencyKey, once: _, ...others } = checkOptions(options)
     checkArray('operations', operations)
     checkNoOthers(others)
-    const calls = operations.map(encodeCall)
+    const calls = operations.map(encodeBatchCall)
     const results = await this.#calls.change(calls.map(({ operation }) => operation), batchRequest, { signal, timeout, idempotencyKey, ...onceOf(options), patient: true })
     return calls.map(({ plain }, i) => plain(results[i]))
   }
@@ -169,9 +170,12 @@ export class Counters {
     yield { revision, groups: [] }
   }
 
-  /** @param {{op: 'set' | 'increase' | 'decrease', group: string, key: string, value?: Int64} & ChangeOptions} call */
-  async #changeCounter(call) {
-    return this.#calls.changeShort(call, singleRequest).catch(withoutOperation)
+  /**
+   * @param {{op: 'set' | 'increase' | 'decrease', group: string, key: string, value?: Int64}} call
+   * @param {ChangeOptions | undefined} options
+   */
+  #changeCounter(call, options) {
+    return this.#calls.changeShort(call, options, singleRequest).catch(withoutOperation)
   }
 
   /**
@@ -182,5 +186,15 @@ export class Counters {
   #groupPages(prefix, counters, options) {
     const query = encodeQuery({ prefix, counters: String(counters), int64: 'string' })
     return this.#calls.pages(`/v1/groups?${query}`, (reply) => Array.isArray(reply.groups), options)
+  }
+}
+
+/** @type {typeof encodeCall} also takes a condition. The elements have none, so /tally.js needs no code for them. */
+function encodeBatchCall(call, index) {
+  if (call?.op !== 'require') return encodeCall(call, index)
+  try {
+    return { operation: encodeRequirement(call), plain: () => undefined }
+  } catch (error) {
+    throw error instanceof TallyError ? error.at(index) : error
   }
 }

@@ -43,10 +43,20 @@ export class PartList {
   #places = new Map()
   #entries = 0
 
-  /** @param {readonly Part[]} parts */
-  fits(parts) {
-    const added = parts.filter((part) => !this.#places.has(JSON.stringify(part)))
-    return parts.length > 0 && this.parts.length + added.length <= PARTS_MAX && added.reduce((sum, part) => sum + entriesOf(part), this.#entries) <= ENTRIES_MAX
+  /**
+   * @param {readonly Part[]} parts
+   * @param {string[]} [names] of the parts. A caller that tries many lists computes them only once.
+   */
+  fits(parts, names = namesOf(parts)) {
+    let count = this.parts.length
+    let entries = this.#entries
+    return parts.length > 0 && parts.every((part, i) => {
+      if (!this.#places.has(names[i])) {
+        count++
+        entries += entriesOf(part)
+      }
+      return count <= PARTS_MAX && entries <= ENTRIES_MAX
+    })
   }
 
   /**
@@ -63,6 +73,11 @@ export class PartList {
       return /** @type {number} */ (this.#places.get(name))
     })
   }
+}
+
+/** @param {readonly Part[]} parts */
+export function namesOf(parts) {
+  return parts.map((part) => JSON.stringify(part))
 }
 
 /** @param {any} part */

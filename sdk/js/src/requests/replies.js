@@ -1,7 +1,7 @@
 // Counters and contributions in replies.
 
 import { decodeInt64, isInteger } from '../int64.js'
-import { hasOwn } from '../portable.js'
+import { hasOwn, mapValues } from '../portable.js'
 
 /** @typedef {import('../../types/index.d.ts').Contribution} Contribution */
 
@@ -12,7 +12,7 @@ import { hasOwn } from '../portable.js'
  * @param {string} groupID
  */
 export function areCounters(reply, groupID) {
-  return reply.group === groupID && [reply.counters, reply.applied ?? {}].flatMap(Object.values).every(isInteger)
+  return reply.group === groupID && Object.values(reply.counters).every(isInteger) && Object.values(reply.applied ?? {}).every(isInteger)
 }
 
 /**
@@ -31,8 +31,7 @@ export function areContributions({ group, contributions = {} }, groupID, keys) {
  * @returns {Record<string, Contribution>}
  */
 export function decodeContributions(contributions = {}) {
-  return Object.fromEntries(Object.entries(contributions).map(([key, { value, counter, contributors, expires }]) =>
-    [key, { value: decodeInt64(value), counter: decodeInt64(counter), contributors, ...(expires && { expires }) }]))
+  return mapValues(contributions, ({ value, counter, contributors, expires }) => ({ value: decodeInt64(value), counter: decodeInt64(counter), contributors, ...(expires && { expires }) }))
 }
 
 /**
@@ -51,5 +50,5 @@ export function decodeHold({ value, ...hold }) {
  * @returns {Record<string, Contribution>}
  */
 export function noContributions(counters) {
-  return Object.fromEntries(Object.entries(counters).map(([key, counter]) => [key, { value: 0, counter, contributors: 0 }]))
+  return mapValues(counters, (counter) => ({ value: 0, counter, contributors: 0 }))
 }

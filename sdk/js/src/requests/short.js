@@ -3,11 +3,10 @@
 import { TallyError } from '../errors.js'
 import { checkKey, encodeOperation } from '../parameters.js'
 import { hasOwn } from '../portable.js'
-import { encodeRequirement } from './require.js'
 
 /**
  * @typedef {object} Kind
- * @property {(call: any) => object} operation returns the fields of a batchGroupCounters operation
+ * @property {(call: any) => object} operation returns a new object with the fields of a batchGroupCounters operation
  * @property {(result: any, key: string) => unknown} result
  */
 
@@ -16,17 +15,17 @@ import { encodeRequirement } from './require.js'
  * @param {number} [usual] the value if the call has none
  */
 const withValue = (op, usual) => (/** @type {any} */ call) => {
-  // `value: undefined` is refused later, or a gift without a price would cost 1.
-  const { key, value, ...options } = { value: usual, ...call }
+  const { key, value, ...options } = call
   checkKey(key)
   // A time of 1 could never be beaten.
   if (!('value' in call) && options.keep !== undefined) throw TallyError.refused('invalid_request', 'keep needs a value')
-  return { ...options, op, counters: Object.fromEntries([[key, value]]) }
+  // `value: undefined` is refused later, or a gift without a price would cost 1.
+  return Object.assign(options, { op, counters: Object.fromEntries([[key, 'value' in call ? value : usual]]) })
 }
 
 const withKey = (/** @type {string} */ op) => (/** @type {any} */ { key, ...options }) => {
   checkKey(key)
-  return { ...options, op, keyList: [key] }
+  return Object.assign(options, { op, keyList: [key] })
 }
 
 /** @type {Kind['result']} */
@@ -49,8 +48,8 @@ const KINDS = {
   contribute: { operation: withValue('contribute', 1), result: asContribution },
   increaseContribution: { operation: withValue('increase-contribution', 1), result: asContribution },
   withdraw: { operation: withKey('withdraw'), result: asContribution },
-  confirmHold: { operation: (call) => ({ ...call, op: 'confirm' }), result: () => undefined },
-  releaseHold: { operation: (call) => ({ ...call, op: 'release' }), result: ({ endedHolds }) => endedHolds > 0 },
+  confirmHold: { operation: (call) => ({ op: 'confirm', ...call }), result: () => undefined },
+  releaseHold: { operation: (call) => ({ op: 'release', ...call }), result: ({ endedHolds }) => endedHolds > 0 },
 }
 
 /**
@@ -62,11 +61,10 @@ const KINDS = {
 export function encodeCall(call, index) {
   const { op, group, ...fields } = call ?? {}
   try {
-    if (op === 'require') return { operation: encodeRequirement(call), plain: () => undefined }
     if (!hasOwn(KINDS, op)) throw TallyError.refused('invalid_request', `op is not one of ${Object.keys(KINDS).join(', ')}, require`)
     const { operation, result } = KINDS[op]
     return {
-      operation: encodeOperation(/** @type {any} */ ({ ...operation(fields), groupID: group }), index),
+      operation: encodeOperation(/** @type {any} */ (Object.assign(operation(fields), { groupID: group })), index),
       plain: (/** @type {any} */ decoded) => /** @type {any} */ (result(decoded, fields.key)),
     }
   } catch (error) {

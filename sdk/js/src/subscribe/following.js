@@ -226,24 +226,25 @@ export class Following {
    * Records the groups of a change, and waits until they are watched or refused. At least half of
    * the call's time is left for the change.
    *
-   * @param {string[]} groupIDs
+   * @param {{group: string}[]} operations
    * @param {Scope} scope of the change
+   * @returns {Promise<unknown> | undefined} undefined if there is nothing to wait for
    */
-  async watchFirst(groupIDs, scope) {
+  watchFirst(operations, scope) {
+    const groupIDs = operations.map(({ group }) => group)
     this.called(groupIDs)
     this.#late &&= this.failure !== undefined
     const watched = this.#watchedOf(groupIDs)
-    if (this.#late || watched.length === 0) return
+    if (this.#late || watched.length === 0) return undefined
     const first = new Scope([scope.signal], Math.min(WATCH_FIRST_MS, scope.remainingMs / 2))
     // If a group cannot be watched, the call itself fails with the reason.
     const settled = watched.map((groupID) => this.#feed.covered(groupID).catch(() => {}))
-    await first.wait(Promise.all(settled)).catch(() => (this.#late = first.timedOut))
-    first.end()
+    return first.wait(Promise.all(settled)).catch(() => (this.#late = first.timedOut)).finally(() => first.end())
   }
 
   /** @param {string[]} groupIDs */
   #watchedOf(groupIDs) {
-    return this.#listening ? groupIDs.filter((groupID) => this.#called.has(groupID) && !this.#refused.has(groupID)) : []
+    return this.#listening ? [...new Set(groupIDs)].filter((groupID) => this.#called.has(groupID) && !this.#refused.has(groupID)) : []
   }
 
   /** Watches the groups of calls if the program has handlers for counters, and only then. */

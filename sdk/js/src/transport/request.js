@@ -17,10 +17,10 @@ import { corsAdvice } from './cors.js'
  * @property {boolean} [patient] the call waits if the caller is over the rate limit
  * @property {boolean} [cacheable] caches may keep the reply
  * @property {import('../calls/caller.js').Journal} [journal] stores the change for the next page
- * @property {Request} [inBulk] the change as a batch, if it may share a bulk with other calls
+ * @property {boolean} [inBulk] the batch may share a bulk with other calls
  * @property {number} [calls] how many reads it combines
- * @property {(refusal: TallyError) => Promise<boolean>} [handOver] true ends a patient call at the rate limit, so that it can be combined
- * @property {() => Request} [asBatch] the same change as a batch, if it is none
+ * @property {(refusal: TallyError) => Promise<any>} [handOver] completes a patient call at the rate limit together with others, or returns false
+ * @property {() => Partial<Request>} [single] returns what replaces the batch if it is sent alone
  * @property {(error: TallyError) => void} [retrying] called before each retry; it can throw to end a read
  * @property {(headers: FetchResponse['headers']) => void} [answered] called with the headers of each response
  * @property {(reply: any) => boolean} accepts reports whether a reply is valid for this request
