@@ -95,7 +95,7 @@ func separateUsers(a, b *groupPattern) error {
 	default:
 		return errSharedGroups(a, b)
 	}
-	if strings.ContainsFunc(forA+forB, func(c rune) bool { return c == '*' || unicode.IsLetter(c) || unicode.IsDigit(c) }) {
+	if strings.Contains(forA+forB, "*") || hasLetterOrDigit(forA+forB) {
 		return errSharedGroups(a, b)
 	}
 	a.addSeparator(forA)
@@ -121,6 +121,10 @@ func canOverlap(a, b string) bool {
 	bStart, bEnd := b[:strings.Index(b, "*")], b[strings.LastIndex(b, "*")+1:]
 	return (strings.HasPrefix(aStart, bStart) || strings.HasPrefix(bStart, aStart)) &&
 		(strings.HasSuffix(aEnd, bEnd) || strings.HasSuffix(bEnd, aEnd))
+}
+
+func hasLetterOrDigit(text string) bool {
+	return strings.ContainsFunc(text, func(c rune) bool { return unicode.IsLetter(c) || unicode.IsDigit(c) })
 }
 
 func firstCharacter(text string) string {

@@ -131,7 +131,7 @@ func (p Principal) missingRule(verb Verb, groups scope, key string, amount uint6
 			return err
 		}
 	}
-	missing := ruleText(verb, groups, key, min(amount, math.MaxInt64), who)
+	missing := ruleText(verb, groups.forAnyUser(p.User), key, min(amount, math.MaxInt64), who)
 	switch {
 	case p.IsAnonymous():
 		return refuse("no rule allows this without a token; send one, or add to --user-rules-file %s", missing)
@@ -139,6 +139,17 @@ func (p Principal) missingRule(verb Verb, groups scope, key string, amount uint6
 		return insufficient(`no rule allows this, and the token has neither the claim "groups" nor "may"; add them, use role service for a backend, or start the nodes with a --user-rules-file that has %s`, missing)
 	}
 	return insufficient("no rule allows this; --user-rules-file would need %s", missing)
+}
+
+// forAnyUser puts the placeholder where the user's name is a part of the group's ID. A rule with the
+// name itself would give that group to all users.
+func (s scope) forAnyUser(user string) scope {
+	before, after, found := strings.Cut(s.group, user)
+	isPart := !hasLetterOrDigit(lastCharacter(before) + firstCharacter(after))
+	if found && user != "" && isPart && (after != "" || !s.prefix) {
+		s.group = before + userPlaceholder + after
+	}
+	return s
 }
 
 // ruleText returns a rule as it is written in the file. People paste it, so it is valid on its own.

@@ -92,7 +92,9 @@ func TestRulesForChanges(t *testing.T) {
 		{request{change(counter.Set, "of:bob", "a", 1)}, "no rule allows"},
 		{request{{Kind: counter.Delete, Group: "of:ann", Keys: []string{"a", "b"}}}, ""},
 		{request{{Kind: counter.Delete, Group: "of:ann", Keys: []string{"a", "c"}}}, `keys: ["c"]`},
-		{request{{Kind: counter.Delete, Group: "of:ann", All: true}}, `need {groups: ["of:ann"], may: [delete]}`},
+		{request{{Kind: counter.Delete, Group: "of:ann", All: true}}, `need {groups: ["of:{sub}"], may: [delete]}`},
+		{request{change(counter.Set, "cart:ann:1", "a", 1)}, `need {groups: ["cart:{sub}:1"]`},
+		{request{change(counter.Set, "channel:1", "a", 1)}, `need {groups: ["channel:1"]`},
 	} {
 		var usage identity.Usage
 		var err *counter.Error
