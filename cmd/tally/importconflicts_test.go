@@ -85,3 +85,30 @@ func TestStoppedImportIsRepeatedWithoutAFlag(t *testing.T) {
 		}
 	}
 }
+
+func TestImportKeepsLiveDeadlines(t *testing.T) {
+	const header = "group,key,user,value,expires\n"
+	url := servertest.Start(t).URL()
+	for i, test := range []struct{ live, file, refusal string }{
+		{"", "", ""},
+		{"1h", "1h", ""},
+		{"1h", "2h", ""},
+		{"2099-01-01T00:00:00Z", "2099-01-01T00:00:00Z", ""},
+		{"1h", "59m30s", ""},
+		{"1h", "58m", "expire sooner.*--overwrite"},
+		{"", "1h", "expire sooner"},
+		{"2099-01-01T00:00:00Z", "2098-01-01T00:00:00Z", "expire sooner"},
+		{"1h", "", "become permanent.*--overwrite"},
+	} {
+		for _, user := range []string{"", "ann"} {
+			row := header + fmt.Sprintf("%s%d,likes,%[1]s,5,", user, i)
+			mustRun(t, row+test.live, "-e", url, "import", "-")
+			if test.refusal == "" {
+				mustRun(t, row+test.file, "-e", url, "import", "-")
+				continue
+			}
+			mustFail(t, test.refusal, row+test.file, "-e", url, "import", "-")
+			mustRun(t, row+test.file, "-e", url, "import", "--overwrite", "-")
+		}
+	}
+}

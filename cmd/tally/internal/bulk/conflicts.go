@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -12,17 +13,20 @@ import (
 	"tally/counter"
 )
 
+// expiryToleranceMs allows for the clocks of the command, the cluster and a Redis server to differ.
+const expiryToleranceMs = 60_000
+
 // ValueReader is the part of client.Client that Compare uses.
 type ValueReader interface {
 	Query(ctx context.Context, parts ...client.Part) (client.QueryResult, error)
 	Contributors(ctx context.Context, group, key string, q counter.RankQuery) (counter.RankPage, error)
 }
 
-// Compare returns *Problems if the import would count contributions twice, or would replace values
-// in the cluster although overwrite is not set. Otherwise it returns the number of values that the
-// import replaces. It changes nothing.
-func (t *Table) Compare(ctx context.Context, cluster ValueReader, overwrite bool) (replaced int, _ error) {
-	c := comparison{overwrite: overwrite}
+// Compare returns *Problems if the import would count contributions twice, or would replace values or
+// deadlines in the cluster although overwrite is not set. Otherwise it returns the number of values
+// that the import replaces. It changes nothing.
+func (t *Table) Compare(ctx context.Context, cluster ValueReader, now time.Time, overwrite bool) (replaced int, _ error) {
+	c := comparison{overwrite: overwrite, nowMs: now.UnixMilli()}
 	counters, err := t.readLive(ctx, cluster, &c)
 	if err == nil {
 		err = sumOtherContributions(ctx, cluster, counters)
@@ -89,6 +93,9 @@ func (t *Table) readLive(ctx context.Context, cluster ValueReader, c *comparison
 			}
 			live := &liveCounter{rows: rows, total: totalOf(rows), value: found.Counters[at].Value, split: split}
 			counters = append(counters, live)
+			if live.total != nil && live.total.Value == live.value {
+				c.compareExpiry(live.total, found.Expires[rows[0].Key])
+			}
 			for i := range rows {
 				if rows[i].User != "" {
 					contributions = append(contributions, contribution{&rows[i], live})
@@ -110,6 +117,9 @@ func (t *Table) readLive(ctx context.Context, cluster ValueReader, c *comparison
 		}
 		if given.Value != 0 && given.Value != row.Value {
 			c.replace(row.Row, given.Value)
+		}
+		if given.Value != 0 && given.Value == row.Value {
+			c.compareExpiry(row.Row, given.ExpiresMs)
 		}
 		if given.Value == 0 && row.Value != 0 && (live.newcomer == nil || row.Line < live.newcomer.Line) {
 			live.newcomer = row.Row
@@ -171,6 +181,7 @@ func sumOtherContributions(ctx context.Context, cluster ValueReader, counters []
 // comparison collects the result of Compare.
 type comparison struct {
 	overwrite bool
+	nowMs     int64
 	replaced  int
 	problems  Problems
 }
@@ -179,6 +190,24 @@ func (c *comparison) replace(row *Row, current int64) {
 	c.replaced++
 	if !c.overwrite {
 		c.problems.addf(row, "%s is %d in the cluster, and would become %d; to replace it, pass --overwrite", row.what(), current, row.Value)
+	}
+}
+
+// compareExpiry refuses a row that would remove the deadline liveMs, or would expire sooner. A later
+// deadline is allowed, because that is what a repeated import of a duration sets.
+func (c *comparison) compareExpiry(row *Row, liveMs int64) {
+	deadlineMs := row.Expiry.Ms
+	if row.Expiry.Rule == counter.ExpireAfter {
+		deadlineMs += c.nowMs
+	}
+	switch {
+	case c.overwrite || row.Expiry.Rule == counter.KeepExpiry:
+	case row.Expiry.Rule == counter.ExpireNever:
+		if liveMs != 0 {
+			c.problems.addf(row, "%s expires in the cluster, and would become permanent; to allow that, pass --overwrite", row.what())
+		}
+	case liveMs == 0 || deadlineMs < liveMs-expiryToleranceMs:
+		c.problems.addf(row, "%s would expire sooner than it does in the cluster; to allow that, pass --overwrite", row.what())
 	}
 }
 

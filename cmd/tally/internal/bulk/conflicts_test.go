@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"tally/client"
 	"tally/counter"
@@ -23,7 +24,7 @@ func (q queries) Query(_ context.Context, parts ...client.Part) (client.QueryRes
 
 func TestCompareFailsIfItCannotRead(t *testing.T) {
 	refused := queries{answer: func([]client.Part) (client.QueryResult, error) { return client.QueryResult{}, counter.Forbidden }}
-	if _, err := parse(t, usersHeader+"post,likes,,1").Compare(t.Context(), refused, false); !errors.Is(err, counter.Forbidden) {
+	if _, err := parse(t, usersHeader+"post,likes,,1").Compare(t.Context(), refused, time.Now(), false); !errors.Is(err, counter.Forbidden) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -47,7 +48,7 @@ func TestCompareSendsQueriesThatNodesAccept(t *testing.T) {
 				return reply, fmt.Errorf("a query has %d parts and %d bytes", len(parts), bytes)
 			}
 			return reply, nil
-		}}, true)
+		}}, time.Now(), true)
 		if count != groups || err != nil {
 			t.Errorf("keys of %d bytes: got %d, %v; want %d", keyBytes, count, err, groups)
 		}
