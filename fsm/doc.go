@@ -20,6 +20,7 @@
 //	families.go     which of the following files has the code for each kind of operation
 //	op_counters.go  set, increase, decrease, delete: applied, stored for retries, and refused
 //	op_holds.go     the same for holds; op_contributions.go for contributions
+//	confirmed.go    the IDs of confirmed holds, which start no new hold for a while
 //	op_once.go      the same for once; ids.go stores its IDs
 //	op_require.go   the same for conditions
 //	decision.go     the premises of a transaction, and its reply

@@ -9,7 +9,7 @@ const GROUPS_A_PAGE = 10
 const CONTRIBUTORS_A_PAGE = 5
 
 /** @type {(ranking: {prefix: string, key: string}) => string} */
-const describe = ({ prefix, key }) => `${showName(prefix)}* by ${showName(key)}`
+const describe = ({ prefix, key }) => `${showName(prefix)}… by ${showName(key)}`
 
 /**
  * Lists the rankings that the caller may see.
