@@ -15,10 +15,10 @@ func segment(parameter, name string, query url.Values) string {
 	return url.PathEscape(name)
 }
 
-// groupPath returns the URL path for reading a group's resource. It does not use segment, because
-// nodes of 0.9.0 do not understand that. The reply must be checked for the group.
+// groupPath returns the URL path of a group's resource, with the query.
 func groupPath(group, resource string, query url.Values) string {
-	return withQuery("/v1/groups/"+url.PathEscape(group)+"/"+resource, query)
+	name := segment("group", group, query)
+	return withQuery("/v1/groups/"+name+"/"+resource, query)
 }
 
 func withQuery(path string, query url.Values) string {
