@@ -256,7 +256,7 @@ func TestNodeWithoutALeaderNamesOthers(t *testing.T) {
 		lists := &script{steps: steps(ok(`{"node":"n1","members":[{"id":"n2","url":"http://n2:8101"}]}`))}
 		transport := roundTripper(func(r *http.Request) (*http.Response, error) {
 			switch {
-			case r.URL.Path == "/v1/cluster":
+			case r.URL.Path == "/v1/nodes":
 				return lists.RoundTrip(r)
 			case r.URL.Host == "n2:8101":
 				return member.RoundTrip(r)

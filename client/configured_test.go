@@ -90,7 +90,7 @@ func (s *site) route(r *http.Request) (_ http.HandlerFunc, cluster string) {
 		return refuse(counter.WrongCluster, nil), cluster
 	case r.URL.Path == "/readyz":
 		return ok("ok"), cluster
-	case r.URL.Path == "/v1/cluster", r.URL.Path == "/v1/nodes" && r.Header.Get("Authorization") == "Bearer user":
+	case r.URL.Path == "/v1/nodes" && r.Header.Get("Authorization") == "Bearer user":
 		return refuse(counter.Forbidden, nil), cluster
 	case r.URL.Path == "/v1/nodes":
 		return ok(fmt.Sprintf(`{"clusterId":%q,"node":"n","leader":{"url":"http://%[1]s-leader:1"},

@@ -127,7 +127,7 @@ func TestAnotherClusterIsNotTakenForAMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		answers := func(url string, answer http.HandlerFunc, id string) *script {
 			return &script{steps: steps(func(w http.ResponseWriter, r *http.Request) {
-				if r.URL.Path != "/v1/cluster" {
+				if r.URL.Path != "/v1/nodes" {
 					answer(w, r)
 					return
 				}

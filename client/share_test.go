@@ -349,7 +349,7 @@ func TestFailedBulkIsRepeatedAlone(t *testing.T) {
 		bulks   int  // in two rounds; 0 if the first retry is shared, too
 		atOnce  bool
 	}{
-		"an older node":       {reply: always(refuse(counter.RouteNotFound, nil)), bulks: 1, atOnce: true},
+		"a proxy misroutes":   {reply: always(refuse(counter.RouteNotFound, nil)), bulks: 1, atOnce: true},
 		"too large":           {reply: always(refuse(counter.BodyTooLarge, nil)), bulks: 2, atOnce: true},
 		"changes must wait":   {reply: backlog, bulks: 2, atOnce: true},
 		"a proxy forbids it":  {reply: always(proxy(http.StatusForbidden)), bulks: 1},
