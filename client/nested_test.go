@@ -13,16 +13,16 @@ import (
 
 func TestTransportCanCallItsClientInABurst(t *testing.T) {
 	for name, consult := range map[string]func(request context.Context, c *client.Client) error{
-		"without the context": func(_ context.Context, c *client.Client) error {
-			_, err := c.Get(context.Background(), "g")
+		"to read": func(request context.Context, c *client.Client) error {
+			_, err := c.Get(request, "g")
 			return err
 		},
 		"in another goroutine": func(request context.Context, c *client.Client) (err error) {
 			together(1, func(int) { _, err = c.Get(request, "g") })
 			return err
 		},
-		"to add": func(_ context.Context, c *client.Client) error {
-			_, err := c.Counter("g", "n").Add(context.Background(), 1)
+		"to add": func(request context.Context, c *client.Client) error {
+			_, err := c.Counter("g", "n").Add(request, 1)
 			return err
 		},
 	} {

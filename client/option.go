@@ -81,6 +81,9 @@ func WithCAFile(path string) Option { return func(c *config) { c.caFile = path }
 //
 // Each request has the deadline of its attempt. If a custom Transport may enforce that deadline, and a
 // download could miss it, the client repeats the request with the deadline of the whole call.
+//
+// If the Transport itself calls this client, it must pass on the context of its request. Otherwise,
+// the nested call can wait in the queue behind that request until it times out.
 func WithHTTPClient(client *http.Client) Option { return func(c *config) { c.http = client } }
 
 // WithCoalescing sends all additions by [Counter.Add] within the window as one atomic batch. This
