@@ -107,42 +107,28 @@ func listAtOnce(t *testing.T, c *client.Client, lists int) int64 {
 	return failed.Load()
 }
 
-// The limiter asks for the deadline, but net/http does not enforce it. A second request would lose its turn.
-func TestDownloadsBehindARateLimiterAreNotRepeated(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const lists = 20
-		nodes := startSlowNodes(t, 2*time.Second)
-		c := dialTwo(t, paced(time.Second/4, nodes.netHTTP()))
-		if failed := listAtOnce(t, c, lists); failed != 0 || nodes.requests.Load() != lists {
-			t.Errorf("%d of %d lists failed, after %d requests", failed, lists, nodes.requests.Load())
-		}
-	})
-}
-
-// The adapter's response names our request too, but its socket enforces the deadline of the attempt.
-func TestSlowDownloadIsRepeatedForAnAdapterWithRawSockets(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		nodes := startSlowNodes(t, 5*time.Second)
-		if failed := listAtOnce(t, dialTwo(t, nodes.rawSockets()), 1); failed != 0 || nodes.requests.Load() != 2 {
-			t.Errorf("%d lists failed after %d requests, want 0 after 2", failed, nodes.requests.Load())
-		}
-	})
-}
-
-// The context reaches net/http as it does behind a limiter, but the deadline also reaches the socket.
-func TestDownloadThatBreaksOffAtItsDeadlineIsRepeated(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		nodes := startSlowNodes(t, 5*time.Second)
-		next := nodes.netHTTP()
-		transport := roundTripper(func(r *http.Request) (*http.Response, error) {
-			deadline, _ := r.Context().Deadline()
-			trace := &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) { must(info.Conn.SetDeadline(deadline)) }}
-			return next.RoundTrip(r.WithContext(httptrace.WithClientTrace(r.Context(), trace)))
+func TestSlowDownloadNeedsOneRequestWithAnyTransport(t *testing.T) {
+	for _, download := range []time.Duration{2500 * time.Millisecond, 6 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			const lists = 10
+			nodes := startSlowNodes(t, download)
+			for name, transport := range map[string]http.RoundTripper{
+				"net/http":                      nodes.netHTTP(),
+				"tracing":                       traced(nodes.netHTTP()),
+				"a limiter":                     paced(time.Second/4, nodes.netHTTP()),
+				"a limiter that enforces":       paced(time.Second/4, onlyDeadline(t, nodes.netHTTP())),
+				"raw sockets":                   nodes.rawSockets(),
+				"a limiter before raw sockets":  paced(time.Second/4, nodes.rawSockets()),
+				"raw sockets with a buffer":     buffered(nodes.rawSockets()),
+				"a gateway that rounds it down": behindGateway(nodes.netHTTP()),
+			} {
+				failed := listAtOnce(t, dialTwo(t, transport), lists)
+				if requests := nodes.requests.Swap(0); failed != 0 || requests != lists {
+					t.Errorf("%s, %v: %d of %d lists failed, after %d requests", name, download, failed, lists, requests)
+				}
+			}
 		})
-		if failed := listAtOnce(t, dialTwo(t, transport), 1); failed != 0 || nodes.requests.Load() != 2 {
-			t.Errorf("%d lists failed after %d requests, want 0 after 2", failed, nodes.requests.Load())
-		}
-	})
+	}
 }
 
 // A download that the client itself has given up is not repeated on the same node.
@@ -185,28 +171,6 @@ func behindGateway(next http.RoundTripper) roundTripper {
 	}
 }
 
-func TestDownloadsBehindAGatewayThatRoundsTheDeadlineDown(t *testing.T) {
-	// docs/reference/limits.md recommends the options of the last two cases under its known issues.
-	for _, test := range []struct {
-		download time.Duration
-		options  []client.Option
-		requests int64
-	}{
-		{4 * time.Second, nil, 2},
-		{6 * time.Second, nil, 2},
-		{9 * time.Second, within(13 * time.Second), 2},
-		{2500 * time.Millisecond, []client.Option{client.WithAttemptTimeout(15 * time.Second), client.WithTimeout(30 * time.Second)}, 1},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			nodes := startSlowNodes(t, test.download)
-			failed := listAtOnce(t, dialTwo(t, behindGateway(nodes.netHTTP()), test.options...), 1)
-			if requests := nodes.requests.Load(); failed != 0 || requests != test.requests {
-				t.Errorf("a download of %v: %d lists failed after %d requests, want 0 after %d", test.download, failed, requests, test.requests)
-			}
-		})
-	}
-}
-
 // buffered returns a transport that reads the whole response before it returns.
 func buffered(next http.RoundTripper) roundTripper {
 	return func(r *http.Request) (*http.Response, error) {
@@ -221,21 +185,4 @@ func buffered(next http.RoundTripper) roundTripper {
 		response.Body = io.NopCloser(bytes.NewReader(body))
 		return response, nil
 	}
-}
-
-// docs/reference/limits.md recommends these timeouts under its known issues.
-func TestLongerTimeoutsServeTransportsThatEnforceTheDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		nodes := startSlowNodes(t, 5*time.Second)
-		for name, transport := range map[string]http.RoundTripper{
-			"a limiter":                    paced(time.Second/4, onlyDeadline(t, nodes.netHTTP())),
-			"a limiter before raw sockets": paced(time.Second/4, nodes.rawSockets()),
-			"raw sockets with a buffer":    buffered(nodes.rawSockets()),
-		} {
-			c := dialTwo(t, transport, client.WithAttemptTimeout(15*time.Second), client.WithTimeout(30*time.Second))
-			if failed := listAtOnce(t, c, 20); failed != 0 {
-				t.Errorf("%s: %d lists failed", name, failed)
-			}
-		}
-	})
 }

@@ -33,16 +33,6 @@ func (p progress) isHopeless(deadline time.Time) bool {
 	return p.neededSeconds() > speedupMax*time.Until(deadline).Seconds()
 }
 
-// hasUsed reports whether the download has taken a share of its time until the deadline.
-func (p progress) hasUsed(share float64, deadline time.Time) bool {
-	return time.Since(p.began).Seconds() >= share*deadline.Sub(p.began).Seconds()
-}
-
-// mayMiss reports whether the download is not known to end by the deadline.
-func (p progress) mayMiss(deadline time.Time) bool {
-	return p.length <= 0 || p.neededSeconds() > time.Until(deadline).Seconds()
-}
-
 // A download is the body of a response that reports its progress.
 type download struct {
 	body       io.Reader

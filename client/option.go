@@ -64,8 +64,9 @@ func WithUser(user string) Option { return func(c *config) { c.user = user } }
 // for a node that has its changes.
 func WithTimeout(timeout time.Duration) Option { return func(c *config) { c.timeout = timeout } }
 
-// WithAttemptTimeout limits one attempt of a call, even if it makes progress. The default is
-// DefaultAttemptTimeout. It does not apply to changes of the cluster, which are sent once.
+// WithAttemptTimeout limits one attempt of a call, even if it makes progress. The context of each
+// request then has the deadline of its attempt. The default is DefaultAttemptTimeout. It does not
+// apply to changes of the cluster, which are sent once.
 func WithAttemptTimeout(timeout time.Duration) Option {
 	return func(c *config) { c.attemptTimeout, c.strictAttempts = timeout, true }
 }
@@ -79,8 +80,9 @@ func WithCAFile(path string) Option { return func(c *config) { c.caFile = path }
 // has a Transport, WithCAFile cannot be used. A custom Transport turns automatic batching off: see
 // [WithSharing].
 //
-// Each request has the deadline of its attempt. If a custom Transport may enforce that deadline, and a
-// download could miss it, the client repeats the request with the deadline of the whole call.
+// The Transport must return when a request's context is cancelled, because that is how the client
+// ends a read from a silent node. If it obeys only deadlines, or can delay a request for longer than
+// DefaultAttemptTimeout, also use [WithAttemptTimeout].
 //
 // If the Transport itself calls this client, it must pass on the context of its request. Otherwise,
 // the nested call can wait in the queue behind that request until it times out.
