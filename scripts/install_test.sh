@@ -59,7 +59,8 @@ pip_install() { # $1: folder, $2: what
 # The new environment sees the libraries of asyncio-python, so pip can resolve the extra without a registry.
 pip_install_asyncio() { # $1: folder, $2: what
   "$(readlink -f "$(command -v asyncio-python)")" -m venv --system-site-packages --without-pip "$1"
-  "$1/bin/python" -m pip install --no-cache-dir --no-index --no-build-isolation --no-compile "$2" >pip.log
+  "$1/bin/python" -m pip install --no-cache-dir --no-index --no-build-isolation --no-compile "$2" >pip.log 2>&1 ||
+    fail "$(cat pip.log)"
   grep -q 'already satisfied: aiohttp' pip.log || fail "the extra does not ask for aiohttp: $(cat pip.log)"
   counts "$1/bin/python" -B -c "import asyncio, tally_sdk
 async def main():
