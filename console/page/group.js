@@ -207,7 +207,7 @@ export class GroupView {
     this.#expires = data.expires ?? {}
     // After an outage, the watch may return later than reads do.
     if (this.#counters === before) this.#take(data.counters)
-    const holds = await this.#get(`/v1/groups/${encodeURIComponent(this.#group)}/holds`, { int64: 'string', limit: HOLDS_MAX }, this.#signal).catch(() => undefined)
+    const holds = await this.#get('/v1/groups/-/holds', { group: this.#group, int64: 'string', limit: HOLDS_MAX }, this.#signal).catch(() => undefined)
     if (holds && read === this.#reads) this.#holds = holds
     this.#show()
   }

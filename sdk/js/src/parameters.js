@@ -6,11 +6,11 @@ import { mapValues } from './portable.js'
 
 /**
  * @param {unknown} groupID
- * @returns {string} start of the group's paths
+ * @param {string} resource such as counters
  */
-export function groupPath(groupID) {
+export function groupPath(groupID, resource) {
   checkGroup(groupID)
-  return `/v1/groups/${encodeURIComponent(groupID)}`
+  return pathWith(`/v1/groups/{group}/${resource}`, { group: groupID })
 }
 
 /**

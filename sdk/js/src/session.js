@@ -10,7 +10,6 @@ import { followPage } from './page.js'
 import { checkTimeout, isTimeout } from './parameters.js'
 import { isHidden } from './platform.js'
 import { Scope } from './scope.js'
-import { Watches } from './subscribe/watches.js'
 import { Carriers } from './transport/carriers.js'
 import { Endpoints } from './transport/endpoints.js'
 
@@ -25,7 +24,6 @@ const SLOW_ATTEMPT_MS = 15_000
 export class Session {
   /** @type {Set<import('./subscribe/subscription.js').Subscription>} each adds and removes itself */
   subscriptions = new Set()
-  watches = new Watches(this)
   /** The handlers of the program. */
   events = new Emitter((error, name) => this.error(`a handler of ${name} has thrown`, error))
   /** The handlers of the client's own parts, for 'user', 'identified', 'hide', 'wake', 'storage', 'read', 'changed' and 'end'. */

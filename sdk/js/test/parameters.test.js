@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { TIM } from '../src/index.js'
+import { TIM, connect } from '../src/index.js'
 import { FakeNode, json } from './fakenode.js'
 
 test('parameters that make no sense are rejected, never thrown', async () => {
@@ -93,6 +93,21 @@ test('deletes have no names in their path, which a proxy may decode', async (t) 
     ['POST', '/v1/batch?int64=string', [{ op: 'delete', group: groupID, keys: ['?&', '..'] }]],
     ['POST', '/v1/batch?int64=string', [{ op: 'delete', group: groupID, all: true }]],
   ])
+})
+
+test('reads have no slash of a group in their path, which a proxy may decode', async (t) => {
+  const group = 'blog/post'
+  const node = await FakeNode.start(t, [], json({ group, revision: 1, counters: { a: '7' }, contributions: { a: { value: '1', counter: '7', contributors: 7 } }, holds: [] }))
+  const tally = connect(node.url, { userID: 'ann' })
+  t.after(() => tally.destroy())
+  await tally.get(group)
+  await tally.contributions(group)
+  await tally.holds(group).next()
+  await new Promise((resolve) => tally.live([{ group }], resolve, { consistency: 'stale', pollInterval: 1000 }))
+  assert.deepEqual(
+    node.received.map(({ url }) => url.split('&')[0]),
+    ['counters', 'counters', 'holds', 'counters'].map((resource) => `/v1/groups/-/${resource}?group=blog%2Fpost`),
+  )
 })
 
 test('the calls beyond the original', async (t) => {

@@ -1,6 +1,6 @@
 // What the queue must know about operations.
 
-import { pathWith } from '../parameters.js'
+import { groupPath } from '../parameters.js'
 import { batchRequest } from '../requests/change.js'
 
 /** @typedef {import('../requests/change.js').Operation & {ttl?: unknown, min?: string, max?: string, keep?: string, exclusive?: string[]}} Operation */
@@ -78,7 +78,7 @@ export function cancelRequests(operations) {
 function cancelRequest(model) {
   const { op, group, user, counters = {} } = model
   if (op === 'set') {
-    const path = pathWith('/v1/groups/{group}/counters', { group })
+    const path = groupPath(group, 'counters')
     const headers = { 'If-Match': `"${INT64_MAX}"` }
     return { method: 'PUT', path, headers, body: JSON.stringify({ counters }), mutates: true, accepts: () => true }
   }

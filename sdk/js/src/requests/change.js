@@ -52,7 +52,7 @@ export function singleRequest(operations) {
     const [{ op, group, ...change }] = operations
     const accepts = (/** @type {any} */ reply) => areCounters(reply, group) && Object.keys(change.counters ?? {}).every((key) => hasOwn(reply.counters, key))
     const [method, action] = op === 'set' ? ['PUT', 'counters'] : ['POST', op]
-    return { method, path: `${groupPath(group)}/${action}?int64=string`, body: JSON.stringify(change), accepts }
+    return { method, path: `${groupPath(group, action)}?int64=string`, body: JSON.stringify(change), accepts }
   }
   return request
 }

@@ -125,13 +125,13 @@ export class Contributions {
    * @param {Contributor & CallOptions} options
    */
   async #readContributions(group, only, options) {
-    const path = `${groupPath(group)}/counters`
+    const path = groupPath(group, 'counters')
     const named = namedUser(options)
     const { counters, contributions } = await this.#calls.combine(options, ({ user: caller }) => {
       const nobody = named.user === undefined && caller === undefined && this.#calls.session.credentials.mayBeNobody
       const who = nobody ? undefined : { user: userOf(named, caller) }
       const accepts = (/** @type {any} */ reply) => nobody ? areCounters(reply, group) : areContributions(reply, group, Object.keys(reply.counters))
-      const request = { method: 'GET', path: `${path}?${encodeQuery({ ...only, ...who, int64: 'string' })}`, mutates: false, patient: true, accepts }
+      const request = { method: 'GET', path: withQuery(path, encodeQuery({ ...only, ...who, int64: 'string' })), mutates: false, patient: true, accepts }
       return { request, parts: [{ group, ...(only.key !== undefined && { keys: [only.key] }), ...who }] }
     })
     return contributions ? decodeContributions(contributions) : noContributions(decodeCounters(counters))

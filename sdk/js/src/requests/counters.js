@@ -1,6 +1,6 @@
 import { TallyError } from '../errors.js'
 import { decodeCounters } from '../int64.js'
-import { TIMEOUT_MAX_MS, checkArray, checkGroup, checkNoOthers, checkOptions, checkPrefix, groupPath } from '../parameters.js'
+import { TIMEOUT_MAX_MS, checkArray, checkGroup, checkNoOthers, checkOptions, checkPrefix, groupPath, withQuery } from '../parameters.js'
 import { encodeQuery } from '../portable.js'
 import { batchRequest, singleRequest, withoutOperation } from './change.js'
 import { onceOf } from './once.js'
@@ -112,7 +112,7 @@ export class Counters {
    * @param {CallOptions} [options]
    */
   async *holds(group, options) {
-    const path = `${groupPath(group)}/holds?int64=string`
+    const path = withQuery(groupPath(group, 'holds'), 'int64=string')
     for await (const { holds } of this.#calls.pages(path, (reply) => reply.group === group && Array.isArray(reply.holds), options)) {
       yield* holds.map(decodeHold)
     }
@@ -150,7 +150,7 @@ export class Counters {
    * @returns {Request}
    */
   groupRequest(group) {
-    const path = `${groupPath(group)}/counters?int64=string`
+    const path = withQuery(groupPath(group, 'counters'), 'int64=string')
     this.#calls.session.requireReady()
     this.#calls.following.called([group])
     return { method: 'GET', path, mutates: false, accepts: (reply) => areCounters(reply, group) }

@@ -6,6 +6,7 @@ import { Scope } from '../scope.js'
 import { ConflatedGroups } from './conflated.js'
 import { GroupWatch, WATCHED_GROUPS_MAX } from './groups.js'
 import { isUnauthenticated } from './subscription.js'
+import { startWatch } from './watches.js'
 
 /**
  * A reason to watch a group: a call of joinGroup or of watch. quitGroup ends only those of
@@ -93,7 +94,7 @@ export class Following {
   watch(group, callback, failed) {
     checkGroup(group)
     checkCallback(callback)
-    return this.#session.watches.start({ method: 'watch', name: group, callback, failed }, (listener) => this.#open(group, listener))
+    return startWatch(this.#session, { method: 'watch', name: group, callback, failed }, (listener) => this.#open(group, listener))
   }
 
   /**

@@ -92,7 +92,7 @@ function requestOf({ group, keys = [], contributors, ranking, limit, order }) {
   if (contributors !== undefined) return { ...common, path: withQuery(contributorsPath(group, contributors), query), accepts: isPage }
   if (!Array.isArray(keys)) throw TallyError.refused('invalid_request', 'keys is not an array')
   const withKeys = [query, ...keys.map((key) => encodeQuery({ key }))].join('&')
-  return { ...common, path: `${groupPath(group)}/counters?${withKeys}`, accepts: (reply) => areCounters(reply, group) }
+  return { ...common, path: withQuery(groupPath(group, 'counters'), withKeys), accepts: (reply) => areCounters(reply, group) }
 }
 
 /**

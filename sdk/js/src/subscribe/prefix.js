@@ -4,6 +4,7 @@ import { newAbortController } from '../platform.js'
 import { encodeQuery } from '../portable.js'
 import { applyEvent, compare, isWatchReply } from './events.js'
 import { Subscription } from './subscription.js'
+import { startWatch } from './watches.js'
 
 /**
  * @typedef {import('./events.js').Counters} Counters
@@ -35,7 +36,7 @@ const CATCH_UP_MS = 50
 export function watchPrefix(session, counters, prefix, callback, failed) {
   checkPrefix(prefix)
   checkCallback(callback)
-  return session.watches.start({ method: 'watchPrefix', name: prefix, callback, failed }, (listener) => {
+  return startWatch(session, { method: 'watchPrefix', name: prefix, callback, failed }, (listener) => {
     const watch = new PrefixWatch(session, { ...listener, prefix, list: (signal) => counters.pagesToCopy(prefix, signal) })
     return () => watch.close()
   })
