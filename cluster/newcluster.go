@@ -21,7 +21,7 @@ import (
 // cluster ID, so they are refused whatever their terms are.
 
 // BeginCluster writes the data of a new cluster with one member, the owner of the store. The state
-// of the machine becomes the new cluster's initial state; see fsm.Machine.BeginClusterAt. The
+// of the machine becomes the new cluster's initial state; see fsm.Machine.BeginCluster. The
 // store must be new.
 func BeginCluster(store *storage.Store, machine *fsm.Machine) error {
 	identity, _, err := store.Identity.Load()
@@ -30,7 +30,7 @@ func BeginCluster(store *storage.Store, machine *fsm.Machine) error {
 	}
 	member := fsm.Member{ID: identity.NodeID, Incarnation: identity.Incarnation}
 	identity.ClusterID = olddata.NewID()
-	index, term := machine.BeginClusterAt(identity.ClusterID, member, time.Now())
+	index, term := machine.BeginCluster(identity.ClusterID, member, time.Now())
 	level, _ := machine.ActiveLevel()
 	identity.Level = uint8(level)
 	identity.Incarnations = map[string]string{member.ID: member.Incarnation}

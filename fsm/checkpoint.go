@@ -48,12 +48,3 @@ func (c *checkpoints) remember(h counter.StateHash) {
 	}
 	c.list = append(c.list, h)
 }
-
-func (c *checkpoints) at(index uint64) (hash string, found bool) {
-	for _, h := range c.list {
-		if h.Index == index {
-			return h.Hash, true
-		}
-	}
-	return "", false
-}

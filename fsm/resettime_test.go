@@ -35,7 +35,7 @@ func resetTime(t *testing.T, n *node, nowMs int64, keepDeadlines bool) (_ *node,
 	if got, want := next.NextDeadline(), source.NextDeadline(); got != want {
 		t.Errorf("the next deadline is %d after loading, and %d before", got, want)
 	}
-	next.index, next.term = next.BeginClusterAt("new", fsm.Member{ID: "n1", Incarnation: "new"}, time.UnixMilli(nowMs))
+	next.index, next.term = next.BeginCluster("new", fsm.Member{ID: "n1", Incarnation: "new"}, time.UnixMilli(nowMs))
 	next.time = nowMs
 	return next, watermarkMs, unguardedMs
 }

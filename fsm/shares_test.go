@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"testing"
+	"time"
 
 	"tally/counter"
 	"tally/fsm"
@@ -118,7 +119,7 @@ func TestConfirmedIDsInSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantEqualMachines(t, restored.Machine, n.Machine)
-	restored.index, restored.term = restored.BeginCluster("new", fsm.Member{ID: "n1", Incarnation: "i"})
+	restored.index, restored.term = restored.BeginCluster("new", fsm.Member{ID: "n1", Incarnation: "i"}, time.UnixMicro(0))
 	wantCode(t, "in the new cluster", restored.apply(at(3000, mutation(order))), counter.HoldConfirmed)
 	restored.apply(at(601*second, expireUpTo(10)))
 	if count := restored.Contents().IDs; count != 0 {

@@ -19,6 +19,7 @@ import (
 	"tally/counter"
 	"tally/httpapi"
 	"tally/identity"
+	"tally/internal/admission"
 	"tally/internal/testkit/need"
 	"tally/watch"
 )
@@ -384,7 +385,7 @@ func TestKeyFiltersCopyNoEvents(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	for range 200 {
-		w, err := hub.Watch(t.Context(), 0, watch.Selection{Group: "a", Keys: []string{"x"}})
+		w, err := hub.Watch(t.Context(), admission.Services, 0, watch.Selection{Group: "a", Keys: []string{"x"}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -22,7 +22,7 @@ const (
 )
 
 // BucketKeys are the credentials for a bucket.
-type BucketKeys = archive.Keys
+type BucketKeys = objstore.Keys
 
 func (c *Config) validateArchive() error {
 	if objstore.IsURL(c.RestoreFrom) {
@@ -47,7 +47,7 @@ func (c *Config) validateArchive() error {
 
 func (c *Config) openStore(location string) (archive.Store, error) {
 	store, err := objstore.Open(location, objstore.Access{
-		Endpoint: c.BackupEndpoint, Region: c.BackupRegion, URLStyle: c.BackupURLStyle, Keys: objstore.Keys(c.BucketKeys), InstanceRole: c.BackupInstanceRole,
+		Endpoint: c.BackupEndpoint, Region: c.BackupRegion, URLStyle: c.BackupURLStyle, Keys: c.BucketKeys, InstanceRole: c.BackupInstanceRole,
 		Encryption: c.BackupEncryption,
 		// An archive on the node's own disk must stop growing before the node refuses changes.
 		ReserveBytes: 2 * min(cmp.Or(c.DiskReserveBytes, Default().DiskReserveBytes), 1<<60),
@@ -55,7 +55,7 @@ func (c *Config) openStore(location string) (archive.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return between(c.Between.Archive, archive.Store(store)), nil
+	return between(c.Between.Archive, store), nil
 }
 
 // openArchive sets n.archive, if the node has one.

@@ -42,7 +42,7 @@ func (i inspector) Overview(ctx context.Context, prefix string, limit int) count
 	overview := n.cluster.Overview(ctx)
 	asked.Wait()
 	overview.Findings = health.Judge(health.Facts{Cluster: cluster, Reports: overview.Nodes}, health.DefaultLimits())
-	overview.Activity = n.hub.PrefixActivity(prefix, n.cluster.Now(), activityWindow, limit)
+	overview.Activity = n.hub.Activity(prefix, n.cluster.Now(), activityWindow, limit)
 	overview.Callers = traffic.Merge(overview.Callers, activeCallersMax)
 	return overview
 }

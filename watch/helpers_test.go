@@ -10,6 +10,7 @@ import (
 	"go.uber.org/goleak"
 
 	"tally/counter"
+	"tally/internal/admission"
 	"tally/watch"
 )
 
@@ -137,7 +138,7 @@ func openWatcher(hub *watch.Hub, selections ...selection) (*watch.Watcher, error
 		list[i] = s.Selection
 		position = max(position, s.after)
 	}
-	return hub.Watch(context.Background(), position, list...)
+	return hub.Watch(context.Background(), admission.Services, position, list...)
 }
 
 func mustWatch(t testing.TB, hub *watch.Hub, selections ...selection) *watch.Watcher {

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"tally/counter"
+	"tally/internal/admission"
 )
 
 // TestWriterFindsIndexBusy publishes while another goroutine holds the index. That
@@ -29,7 +30,7 @@ func TestWriterFindsIndexBusy(t *testing.T) {
 					return counter.Reading{Group: group, Revision: h.Published()}
 				}})
 				defer h.Close()
-				c, err := h.Watch(context.Background(), Now, Selection{Group: "a"})
+				c, err := h.Watch(context.Background(), admission.Services, Now, Selection{Group: "a"})
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"tally/counter"
+	"tally/internal/admission"
 	"tally/internal/testkit/metrictest"
 	"tally/watch"
 )
@@ -315,7 +316,7 @@ func (w *modelWatcher) open(t *rapid.T, position uint64) (err error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	w.watcher, err = w.node.hub.Watch(ctx, position, selections...)
+	w.watcher, err = w.node.hub.Watch(ctx, admission.Services, position, selections...)
 	return err
 }
 

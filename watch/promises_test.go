@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"tally/counter"
+	"tally/internal/admission"
 	"tally/watch"
 )
 
@@ -167,7 +168,7 @@ func TestGroupIsAddedOnANodeThatIsBehind(t *testing.T) {
 		watchBoth := func(timeout time.Duration) (*watch.Watcher, error) {
 			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
-			return hub.Watch(ctx, 2, watch.Selection{Group: "a"}, watch.Selection{Group: "b", Reset: true})
+			return hub.Watch(ctx, admission.Services, 2, watch.Selection{Group: "a"}, watch.Selection{Group: "b", Reset: true})
 		}
 		publish(hub, log.mutation(set("b", "x", 1)))
 		if _, err := watchBoth(time.Second); !errors.Is(err, counter.Overloaded) {
@@ -347,7 +348,7 @@ func ExampleHub() {
 	defer hub.Close()
 	hub.Restored(7)
 
-	watcher, err := hub.Watch(context.Background(), 0, watch.Selection{Group: "room", Reset: true})
+	watcher, err := hub.Watch(context.Background(), admission.Services, 0, watch.Selection{Group: "room", Reset: true})
 	if err != nil {
 		fmt.Println(err)
 		return

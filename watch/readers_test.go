@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"tally/counter"
+	"tally/internal/admission"
 	"tally/internal/testkit/need"
 	"tally/watch"
 )
@@ -120,7 +121,7 @@ func newReader(hub *watch.Hub, random *rand.Rand) *reader {
 // read reads up to a revision, and reconnects now and then.
 func (r *reader) read(upTo uint64) {
 	for position := uint64(0); position < upTo && r.err == nil; {
-		watcher, err := r.hub.Watch(context.Background(), position, r.selections...)
+		watcher, err := r.hub.Watch(context.Background(), admission.Services, position, r.selections...)
 		if err != nil {
 			r.err = err
 			return

@@ -4,6 +4,8 @@ import (
 	"context"
 	"runtime"
 	"testing"
+
+	"tally/internal/admission"
 )
 
 // TestCloseWhileTheWakerIsBusy: a watcher that was signalled shortly before Close must
@@ -12,7 +14,7 @@ func TestCloseWhileTheWakerIsBusy(t *testing.T) {
 	h := Open(Config{})
 	watchers := make(map[string]*Watcher)
 	for _, group := range []string{"a", "b"} {
-		c, err := h.Watch(context.Background(), Now, Selection{Group: group})
+		c, err := h.Watch(context.Background(), admission.Services, Now, Selection{Group: group})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -61,7 +61,7 @@ type subscription struct {
 }
 
 // Watch returns a watcher for the given groups, each named once, that starts after
-// position. The caller must close it.
+// position. The caller must close it. Watchers of a lower class cannot use up the reserve of a higher one.
 //
 // If events after the position have been dropped, the groups begin with a reset. If the hub has not
 // reached the position yet, no events are delivered until it does. If any selection asks for
@@ -69,13 +69,7 @@ type subscription struct {
 // would be older than what the client already knows.
 //
 // Errors are counter.TooManyWatchers, counter.Overloaded, counter.ShuttingDown and counter.NoLeader.
-func (h *Hub) Watch(ctx context.Context, position uint64, selections ...Selection) (*Watcher, error) {
-	return h.WatchAs(ctx, admission.Services, position, selections...)
-}
-
-// WatchAs is like [Hub.Watch] for a caller of the given class. Watchers of a lower class cannot use up the
-// reserve of a higher one. It is for the packages of this module.
-func (h *Hub) WatchAs(ctx context.Context, class admission.Class, position uint64, selections ...Selection) (*Watcher, error) {
+func (h *Hub) Watch(ctx context.Context, class admission.Class, position uint64, selections ...Selection) (*Watcher, error) {
 	resuming := 0
 	for _, selection := range selections {
 		if !selection.Reset {

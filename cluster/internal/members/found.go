@@ -111,7 +111,7 @@ func (p *Peers) readBackup(ctx context.Context) (*fsm.Machine, error) {
 // installBackup makes the state of the machine this node's first snapshot. It takes the place of
 // the first log entry: only this node has it, so only this node can win the first election.
 func (p *Peers) installBackup(machine *fsm.Machine, voters raft.Configuration) error {
-	index, term := machine.BeginClusterAt(p.Identity.ClusterID(), fsm.Member{ID: p.Raft.ID, Incarnation: p.Identity.Incarnation()}, time.Now())
+	index, term := machine.BeginCluster(p.Identity.ClusterID(), fsm.Member{ID: p.Raft.ID, Incarnation: p.Identity.Incarnation()}, time.Now())
 	// Raft wants the size first. Encoding the state twice needs neither memory nor a file for it.
 	var size byteCounter
 	if err := machine.Backup(&size); err != nil {
