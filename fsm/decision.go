@@ -16,7 +16,7 @@ const DecisionLevel Level = 4
 //	number of premises uvarint, then each: group text, aspect byte, digest 16 bytes
 //	only with an idempotency key: digest of the request 16 bytes, reply text
 //
-// In the idempotency table, its result is the reply.
+// In the idempotency table, its result is the reply, or nothing if it was refused.
 const premiseBytesMin = 2 + len(counter.Digest{})
 
 func appendDecision(dst []byte, m *counter.Mutation) []byte {
@@ -69,11 +69,25 @@ func (s *state) decide(m *counter.Mutation, events *[]counter.Event) *Applied {
 	return s.answerMutation(m, outcomes, refusal)
 }
 
-// decideOnce is decide for the first attempt with an idempotency key.
+// decideOnce is decide for the first attempt with an idempotency key. After a false premise, the program
+// runs again with the same key. The only other refusal is CounterInUse, because a program does not see
+// shares. That error reaches the sender, so it must hold for all attempts.
 func (s *state) decideOnce(f *fingerprint, m *counter.Mutation, events *[]counter.Event) *Applied {
 	applied := s.decide(m, events)
 	if applied.Err == nil {
 		s.idempotency.remember(f, s.timeMs, s.level, entry{revision: s.appliedIndex, result: []byte(m.Decision.Reply)})
+	} else if applied.Err.Code == counter.CounterInUse {
+		s.idempotency.remember(f, s.timeMs, s.level, entry{revision: s.appliedIndex, refused: true})
 	}
 	return applied
+}
+
+// replayDecision returns the stored result of a decision. It cannot name a refused counter, because a
+// retry has no operations.
+func (e *entry) replayDecision() *Applied {
+	if e.refused {
+		return &Applied{Err: &counter.Error{Code: counter.CounterInUse, Revision: e.revision, Replayed: true,
+			Detail: "the transaction sets a counter that had holds or contributions; nothing was changed"}}
+	}
+	return &Applied{Result: counter.Result{Revision: e.revision, Replayed: true, Reply: string(e.result)}}
 }

@@ -82,6 +82,31 @@ func TestDecisionsCountOnce(t *testing.T) {
 	wantReading(t, n, "g", n.index-2, by("a", 2))
 }
 
+// TestRefusedDecisionStaysRefused: its sender has learned that nothing was changed, so a delayed attempt
+// with the same key must not be applied after the hold has ended.
+func TestRefusedDecisionStaysRefused(t *testing.T) {
+	n := newestNode(t, fsm.Config{})
+	n.mutate(held("cart", hour, increase("g", by("a", 1))))
+	reset := under("key", n.decided(counter.AspectShape, set("g", by("a", 30))))
+	first := n.apply(reset)
+	wantCode(t, "during the hold", first, counter.CounterInUse)
+	n.mutate(release("g", "cart"))
+	restored := newNode(t, fsm.Config{})
+	restoreFrom(t, restored, n)
+
+	retry := reset.Mutation
+	retry.Operations = nil // the leader looks for the key before it runs the program
+	stored, known := restored.Lookup(&retry)
+	if !known {
+		t.Fatal("the refusal is not stored")
+	}
+	for _, applied := range []*fsm.Applied{stored, n.apply(reset)} {
+		if err := applied.Err; err == nil || err.Code != counter.CounterInUse || !err.Replayed || err.Revision != first.Err.Revision {
+			t.Errorf("a retry gets %+v, want the error of revision %d", applied, first.Err.Revision)
+		}
+	}
+}
+
 func TestInheritedExpiry(t *testing.T) {
 	n := newDecidingNode(t)
 	inherit := func(key string) int64 {

@@ -157,7 +157,7 @@ func (s *state) unlessRepeated(m *counter.Mutation, answer *Applied) *Applied {
 func (s *state) recall(f *fingerprint, m *counter.Mutation) *Applied {
 	switch e, found := s.idempotency.find(f); {
 	case found && e.request == f.request && m.Decision != nil:
-		return &Applied{Result: counter.Result{Revision: e.revision, Replayed: true, Reply: string(e.result)}}
+		return e.replayDecision()
 	case found && e.request == f.request:
 		return e.replay(m)
 	case found:

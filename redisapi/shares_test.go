@@ -25,12 +25,15 @@ func TestSetRespectsHoldsAndContributions(t *testing.T) {
 		}
 		conn.expect("MULTI\nINCR new\nSET seats 30\nEXEC", "OK | QUEUED | QUEUED | -EXECABORT "+inUse)
 		conn.check(conn.call("EVAL", "return redis.call('SET', KEYS[1], 0)", "1", "likes"), "..."+inUse)
+		reset := "TALLY.ONCE " + newUUIDv7() + " GETSET seats 30"
+		conn.expect(reset, "-ERR "+inUse)
 		conn.expect("EXISTS new\nINCRBY seats 0\nINCRBY likes 0\nHLEN poll", "0 | 3 | 3 | 1")
 
 		conn.expect("MSET a 1 b 2\nSETNX a 5\nEXPIRE missing 5\nINCR b", "OK | 0 | 0 | 3")
 		conn.expect("SET seats 3\nSET likes 7", "OK | OK")
 		conn.expect("MULTI\nDEL likes seats\nMSET likes 0 seats 30\nEXEC", "OK | QUEUED | QUEUED | ...")
 		conn.expect("INCRBY likes 0\nINCRBY seats 0", "0 | 30")
+		conn.expect(reset, "-ERR "+inUse) // the stored error, although the hold has ended
 		conn.check(conn.call("EVAL", "redis.call('DEL', KEYS[1]); return redis.call('HSET', KEYS[1], 'yes', 0)", "1", "poll"), "1")
 	})
 }
