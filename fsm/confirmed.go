@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"tally/counter"
+	"tally/fsm/internal/sorted"
 	"tally/internal/wire"
 )
 
@@ -15,10 +16,13 @@ import (
 // confirmedMsMax is the longest time for which the ID of a confirmed hold is remembered: ten minutes.
 const confirmedMsMax = 10 * 60 * 1000
 
+// confirmedMark follows the deadline in the entry of a confirmed ID, so that resetConfirmed can find it.
+const confirmedMark = 1
+
 // confirmation is a change of state.ids that waits for the end of its mutation.
 type confirmation struct {
 	key        digest
-	deadlineMs int64 // 0 if the mutation has used the ID for a hold again
+	deadlineMs int64 // 0 frees the ID
 }
 
 // digestOfHold returns the digest of: group ID text, a 0 byte, hold ID text. Neither the ID of a once,
@@ -54,10 +58,30 @@ func (s *state) noteHeld(o *counter.Operation) {
 // recordConfirmed records the IDs of the holds that an applied mutation has confirmed.
 func (s *state) recordConfirmed() {
 	for i := range s.scratch.confirmed {
-		if c := &s.scratch.confirmed[i]; c.deadlineMs != 0 {
-			s.ids.record(c.key, c.deadlineMs)
-		} else {
-			s.ids.entries.Delete(c.key[:])
+		s.ids.confirm(&s.scratch.confirmed[i])
+	}
+}
+
+func (t *ids) confirm(c *confirmation) {
+	if c.deadlineMs == 0 {
+		t.entries.Delete(c.key[:])
+		return
+	}
+	var value [sorted.TimeBytes + 1]byte
+	t.entries.Put(c.key[:], append(sorted.AppendTime(value[:0], c.deadlineMs), confirmedMark))
+}
+
+// resetConfirmed keeps confirmed IDs within their limit when log time is set back. It removes those that
+// have expired, because they may have open holds again.
+func (t *ids) resetConfirmed(r timeReset) {
+	for key, value := range t.entries.Freeze().From(nil) {
+		if len(value) == sorted.TimeBytes {
+			continue
 		}
+		c := confirmation{key: digest(key)}
+		if deadlineMs := sorted.TimeAtStart(value); deadlineMs > r.fromMs {
+			c.deadlineMs = min(deadlineMs, r.toMs+confirmedMsMax)
+		}
+		t.confirm(&c)
 	}
 }

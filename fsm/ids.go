@@ -18,7 +18,7 @@ const onceLevel Level = 6
 //	+-----------------+-----------------+
 //	| digest 16 bytes | deadline uint64 |
 //	+-----------------+-----------------+
-//	  the key           Unix ms
+//	  the key           Unix ms; for a confirmed hold, confirmedMark follows
 //
 // The digest is that of: group ID text, ID text. So each ID takes the same memory, and the type
 // digest says why two IDs never share one.
@@ -85,13 +85,16 @@ func (t *ids) expire(timeMs int64) {
 type idLoader struct {
 	entries *sorted.Builder
 	last    []byte // the previous digest, to check the order
+	level   Level
 }
 
 // load reads a section.
 func (l *idLoader) load(r *reader) {
 	var entry []byte
 	for r.Err == nil && r.Remaining() > 0 {
-		if entry = append(entry[:0], r.Text()...); len(entry) != idEntryBytes {
+		entry = append(entry[:0], r.Text()...)
+		isConfirmed := l.level >= sharesLevel && len(entry) == idEntryBytes+1 && entry[idEntryBytes] == confirmedMark
+		if len(entry) != idEntryBytes && !isConfirmed {
 			r.Failf("an ID of %d bytes", len(entry))
 			return
 		}

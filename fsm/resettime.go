@@ -43,6 +43,7 @@ func (m *Machine) ResetTime(now time.Time, keepDeadlines bool) (watermarkMs, ung
 		unguardedMs = old.watermark
 	}
 	s.resetKeys(reset)
+	s.ids.resetConfirmed(reset)
 	s.resetExpiries(reset)
 	s.holds.resetDeadlines(reset)
 	s.contributions.resetDeadlines(reset)

@@ -48,6 +48,27 @@ func (n *node) propose(c fsm.Command) *fsm.Applied {
 	return n.apply(c)
 }
 
+// TestResetTimeFreesConfirmedIDs: a confirmed ID is refused for at most ten minutes, however far ahead
+// the clock was. An ID that was free again may have an open hold, which must stay renewable.
+func TestResetTimeFreesConfirmedIDs(t *testing.T) {
+	for _, keep := range []bool{false, true} {
+		old := newestNode(t, fsm.Config{})
+		nowMs := old.time
+		take := func(id string, ttlMs int64) counter.Operation { return held(id, ttlMs, increase("g", by("a", 1))) }
+		old.apply(at(nowMs+yearMs-1, mutation(take("paid", hourMs), confirm("g", "paid"), take("reused", 1), confirm("g", "reused"))))
+		old.apply(at(nowMs+yearMs, mutation(take("reused", hourMs))))
+		n, _, _ := resetTime(t, old, nowMs, keep)
+
+		if err := n.apply(at(nowMs, mutation(take("reused", hourMs)))).Err; err != nil {
+			t.Errorf("the renewal of an open hold: %v", err)
+		}
+		wantCode(t, "a late heartbeat", n.apply(at(nowMs+10*minuteMs-1, mutation(take("paid", hourMs)))), counter.HoldConfirmed)
+		if err := n.apply(at(nowMs+10*minuteMs, mutation(take("paid", hourMs)))).Err; err != nil {
+			t.Errorf("after ten minutes: %v", err)
+		}
+	}
+}
+
 func TestResetTimeMovesDeadlines(t *testing.T) {
 	for _, aheadMs := range []int64{8 * hourMs, yearMs} {
 		for _, test := range []struct {

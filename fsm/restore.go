@@ -76,7 +76,7 @@ func (l *loader) load(highest Level) error {
 	if err != nil {
 		return err
 	}
-	l.state.level = level
+	l.state.level, l.ids.level = level, level
 	if err := l.section(sectionMeta, l.meta); err != nil {
 		return err
 	}
