@@ -1,3 +1,5 @@
+//go:build fulltable
+
 package main
 
 import (
@@ -88,7 +90,6 @@ func (n fullNode) wantPeakBelow(limitMiB int, when string) {
 // TestFullIdempotencyTableFitsTheChart: keys without a timestamp last a day, so even a quiet cluster
 // fills its table. The node also has a full state, and results that reach the table's limit of bytes.
 func TestFullIdempotencyTableFitsTheChart(t *testing.T) {
-	need.Slow(t)
 	values, err := os.ReadFile("../../deploy/helm/tally/values.yaml")
 	limitMiB := numberIn(t, `limits: \{ memory: (\d+)Gi \}`, values, err) << 10
 	t.Setenv("GOGC", "")
