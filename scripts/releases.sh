@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Prints a directory with the source of each release, for the checks that compare with releases.
+# Prints a directory with the source of each release that wrote a new format, and lastly that of the
+# newest release, for the checks that compare with releases.
 
 set -euo pipefail
 unset CDPATH
 cd "$(dirname "$0")/.."
 
-# Add a line for each release, at the end. Never remove one.
+# Add each release at the end. Remove the line before it, unless that release wrote a new format.
 releases=(
   0.9.0-b2a22451852c82a8725645532a12d5234cf7c1c2
   0.10.0-06cb3cc6ef7018737a99174104d70f13d8409f77
@@ -13,13 +14,6 @@ releases=(
   0.12.0-41b81a88daa39457b22b90778fcd9228782d816d
   0.13.0-4a324ed746fa89229893870f55f530220513f081
   0.14.0-accc23773a4825f0b06c37f6f36517f2d8148ff4
-  0.15.0-a0248a819e60bfa2061944751cac16667ac7d61c
-  0.16.0-0070b7b57dfe4157b477eba116d93caa0185da98
-  0.17.0-1b4ae77278a720f1bec1d1b8e562d21661615bb0
-  0.18.0-53958c16ff408f301dfa13929ac06bf2dab69aa2
-  0.19.0-481d085546f20921fe502b643b54eb52af15a59b
-  0.20.0-bb91fd4ca29f434902ec27cb34089b48944f13fb
-  0.21.0-a0eea60f6701f63fd352c4188236f69da5674b4c
   0.22.0-aeb5fd76aa7bfd715fca0c2b8c474547ffb861b9
 )
 

@@ -1,25 +1,14 @@
 #!/usr/bin/env bash
-# Upgrades clusters, data directories and backups from each release to this checkout: see
-# internal/upgrade. It needs git's full history.
+# Upgrades running clusters of the newest release to this checkout, and opens the data of each
+# released format: see internal/upgrade. It needs git's full history.
 # Arguments go to go test: scripts/upgrade_test.sh -run TestData
-# With -short, most scenarios start only from the newest release. The others start from the newest
-# three and from those that introduced a cluster level, so that the time does not grow with each release.
+# With -short, only the data directories and backups of the older releases are opened.
 
 set -eu
 unset CDPATH
 cd "$(dirname "$0")/.."
 
 list=$(scripts/releases.sh)
-if [[ " $* " = *" -short "* ]]; then
-  list=$(
-    previous=
-    while IFS= read -r release; do
-      level=$(grep '^const HighestLevel ' "$release/fsm/level.go")
-      if [ "$level" != "$previous" ] || tail -n 3 <<<"$list" | grep -qxF "$release"; then echo "$release"; fi
-      previous=$level
-    done <<<"$list"
-  )
-fi
 work=$(mktemp -d "${TMPDIR:-/tmp}/tally-upgrade.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 

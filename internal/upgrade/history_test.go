@@ -51,15 +51,22 @@ func testHistoryAndGuests(t *testing.T, release string) {
 		s.awaitOldestFile(n)
 	}
 
-	t.Log("the checkout copies the history from the release, and the release from the checkout")
-	s.restart(n1, *checkout, true)
-	s.restart(n2, *checkout, false)
-	s.restart(n3, release, true)
-	s.use()
-	s.wantAllChanges(release, s.nodes...)
+	if release == newestRelease(t) {
+		t.Log("the checkout copies the history from the release, and the release from the checkout")
+		s.restart(n1, *checkout, true)
+		s.restart(n2, *checkout, false)
+		s.restart(n3, release, true)
+		s.use()
+		s.wantAllChanges(release, s.nodes...)
+		s.restart(n3, *checkout, false)
+	} else {
+		for _, n := range s.nodes {
+			s.stop(n)
+		}
+		s.serve(*checkout, s.nodes, s.flags...)
+	}
 
 	t.Log("the new level")
-	s.restart(n3, *checkout, false)
 	s.tally(*checkout, "cluster", "level", "raise", "--token-file", s.path("admin"))
 	await.True(t, "the level to rise", func() bool { return s.status().Level == int(fsm.HighestLevel) })
 	s.use()

@@ -22,19 +22,6 @@ func hasLevel7(t *testing.T, build string) bool {
 	return strings.Contains(output(t, build, "import", "--help"), "--merge-id")
 }
 
-func eachReleaseWithLevel7(t *testing.T, test func(t *testing.T, release string)) {
-	tested := false
-	each(t, fullyTested(t), func(t *testing.T, release string) {
-		if hasLevel7(t, release) {
-			tested = true
-			test(t, release)
-		}
-	})
-	if !tested {
-		t.Error("no release has level 7")
-	}
-}
-
 // changesOfLevel7 uses every form of a condition.
 func changesOfLevel7(group string) []change {
 	group += "-required"
@@ -109,7 +96,10 @@ func serveAlone(t *testing.T, build string, n *launch.Node, flags ...string) *cl
 
 // TestEventsOfIDs reads the event of a deduplication ID from the history files of a release.
 func TestEventsOfIDs(t *testing.T) {
-	eachReleaseWithLevel7(t, func(t *testing.T, release string) {
+	each(t, fullyTested(t), func(t *testing.T, release string) {
+		if !hasLevel7(t, release) {
+			return
+		}
 		n := newNodes(t)[0]
 		flags := []string{"--history", "1h", "--snapshot-interval", "50ms", "--snapshot-threshold", "1"}
 		c := serveAlone(t, release, n, flags...)
@@ -132,10 +122,10 @@ func TestEventsOfIDs(t *testing.T) {
 // TestClaims starts a copy of a running node's volume with another build. The original must answer the
 // copy's claim on the archive, and the copy must understand the answer.
 func TestClaims(t *testing.T) {
-	eachReleaseWithLevel7(t, func(t *testing.T, release string) {
-		t.Run("the release answers", func(t *testing.T) { testClaims(t, release, release, *checkout) })
-		t.Run("the checkout answers", func(t *testing.T) { testClaims(t, release, *checkout, release) })
-	})
+	t.Parallel()
+	release := newestRelease(t)
+	t.Run("the release answers", func(t *testing.T) { testClaims(t, release, release, *checkout) })
+	t.Run("the checkout answers", func(t *testing.T) { testClaims(t, release, *checkout, release) })
 }
 
 func testClaims(t *testing.T, release, originalBuild, copyBuild string) {

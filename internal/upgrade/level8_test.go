@@ -7,8 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -42,13 +40,7 @@ func changesOfLevel8(group string) []change {
 // restores it from an archive with the entries of both levels.
 func TestRiseToLevel8(t *testing.T) {
 	t.Parallel()
-	releases := slices.DeleteFunc(slices.Clone(allReleases(t)), func(release string) bool {
-		return !strings.Contains(output(t, release, "version"), "highest cluster level 7\n")
-	})
-	if len(releases) == 0 {
-		t.Fatal("no release has level 7")
-	}
-	release, archive := releases[len(releases)-1], t.TempDir()
+	release, archive := newestRelease(t), t.TempDir()
 	// With a short log, a new leader would lack entries that the old one has not uploaded.
 	c := startCluster(t, newNodes(t, release, "serve", "--backup-to", archive, "--backup-interval", "100ms"), "--trailing-logs", "100000")
 	c.tally(release, "cluster", "level", "hold")

@@ -15,8 +15,8 @@ import (
 	"tally/internal/testkit/await"
 )
 
-// TestPeers upgrades a cluster that --peers has formed. While the builds differ, a node of each
-// build loses its volume under a leader of the other one.
+// TestPeers upgrades a cluster that --peers has formed. With the newest release, a node of each
+// build first loses its volume under a leader of the other one.
 func TestPeers(t *testing.T) {
 	each(t, fullyTested(t), func(t *testing.T, older string) {
 		if strings.HasPrefix(filepath.Base(older), "0.9.0-") { // it has no --peers
@@ -31,10 +31,12 @@ func TestPeers(t *testing.T) {
 		c := startCluster(t, nodes)
 		c.tally(older, "cluster", "level", "hold")
 		stopLoad := c.startLoad()
-		c.lead(n1)
-		c.replace(n3, newer)
-		c.lead(n3)
-		c.replace(n2, older)
+		if older == newestRelease(t) {
+			c.lead(n1)
+			c.replace(n3, newer)
+			c.lead(n3)
+			c.replace(n2, older)
+		}
 		c.check()
 
 		c.load.Lock()

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"reflect"
-	"strings"
 	"testing"
 	"time"
 
@@ -21,19 +20,7 @@ import (
 // deadlines, and keeps idempotency keys from the future among the deduplication IDs.
 func TestResetTime(t *testing.T) {
 	t.Parallel()
-	tested := 0
-	for _, release := range fullyTested(t) {
-		if strings.Contains(output(t, release, "restore", "--help"), "--reset-time") {
-			tested++
-			t.Run(filepath.Base(release), func(t *testing.T) { testResetTime(t, release) })
-		}
-	}
-	if tested == 0 {
-		t.Error("no release can reset the time")
-	}
-}
-
-func testResetTime(t *testing.T, release string) {
+	release := newestRelease(t)
 	backup, nodes := filepath.Join(t.TempDir(), "backup"), newNodes(t)[:1]
 	n := nodes[0]
 	c := &cluster{t: t, nodes: nodes}
@@ -47,7 +34,7 @@ func testResetTime(t *testing.T, release string) {
 	}
 
 	ahead := servertest.Start(t, inFuture, func(config *server.Config) {
-		config.HighestLevel = 7 // so that 0.20.0 can read the backup
+		config.HighestLevel = 7 // so that 0.22.0 can read the backup
 	})
 	if err := like(ahead, future); err != nil {
 		t.Fatal(err)

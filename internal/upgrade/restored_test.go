@@ -6,8 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"slices"
-	"strings"
 	"testing"
 
 	"tally/client"
@@ -55,35 +53,28 @@ func TestRestored(t *testing.T) {
 
 // TestSetAside goes back to data that a release has set aside.
 func TestSetAside(t *testing.T) {
-	withCommand := slices.DeleteFunc(slices.Clone(fullyTested(t)), func(release string) bool {
-		return !strings.Contains(output(t, release, "--help"), "set-aside")
-	})
-	if len(withCommand) == 0 {
-		t.Error("no release can set data aside")
-	}
-	each(t, withCommand, func(t *testing.T, release string) {
-		t.Parallel()
-		nodes := newNodes(t)[:1]
-		n, c := nodes[0], &cluster{t: t, nodes: nodes}
-		c.serve(release, nodes)
-		c.client = c.connect("writer", []string{n.URL()}, client.WithoutDiscovery())
-		c.tally(release, "cluster", "level", "hold")
-		changes := c.write(c.client, "log")
-		data := c.read()
-		c.kill(n)
-		c.tally(release, "set-aside", "--data-dir", n.DataDir)
-		files, _ := filepath.Glob(filepath.Join(n.DataDir, "old", "*", "*"))
+	t.Parallel()
+	release := newestRelease(t)
+	nodes := newNodes(t)[:1]
+	n, c := nodes[0], &cluster{t: t, nodes: nodes}
+	c.serve(release, nodes)
+	c.client = c.connect("writer", []string{n.URL()}, client.WithoutDiscovery())
+	c.tally(release, "cluster", "level", "hold")
+	changes := c.write(c.client, "log")
+	data := c.read()
+	c.kill(n)
+	c.tally(release, "set-aside", "--data-dir", n.DataDir)
+	files, _ := filepath.Glob(filepath.Join(n.DataDir, "old", "*", "*"))
 
-		c.tally(*checkout, "set-aside", "--check", "--data-dir", n.DataDir)
-		for _, file := range files {
-			if err := os.Rename(file, filepath.Join(n.DataDir, filepath.Base(file))); err != nil {
-				t.Fatal(err)
-			}
+	c.tally(*checkout, "set-aside", "--check", "--data-dir", n.DataDir)
+	for _, file := range files {
+		if err := os.Rename(file, filepath.Join(n.DataDir, filepath.Base(file))); err != nil {
+			t.Fatal(err)
 		}
-		c.serve(*checkout, nodes)
-		c.retry(c.client, changes)
-		if got := c.read(); !reflect.DeepEqual(got, data) {
-			t.Errorf("the data is\n%+v, want\n%+v", got, data)
-		}
-	})
+	}
+	c.serve(*checkout, nodes)
+	c.retry(c.client, changes)
+	if got := c.read(); !reflect.DeepEqual(got, data) {
+		t.Errorf("the data is\n%+v, want\n%+v", got, data)
+	}
 }

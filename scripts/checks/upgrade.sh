@@ -1,4 +1,4 @@
-# Clusters and data of the newest releases, and of each cluster level, are upgraded.
+# Running clusters of the newest release are upgraded, and the data of each released format opens.
 # Needs: git-history node
 
 TEST_TIER=all scripts/upgrade_test.sh -short
