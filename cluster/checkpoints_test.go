@@ -44,14 +44,14 @@ func TestIdleTrafficDoesNotGrowWithTheLog(t *testing.T) {
 			t.Errorf("%v bytes with a short log, and %v with a long one", short, long)
 		}
 
-		// An older build does not ask for a brief answer.
+		// AskAll does not ask for a brief answer.
 		var answer message.NodeInfo
 		reply, err := from.Process().Cluster().Port().Call(t.Context(), to.ID, message.MethodInfo, message.ToJSON(message.NodeInfo{ID: from.ID}))
 		if err == nil {
 			err = json.Unmarshal(reply, &answer)
 		}
 		if err != nil || len(answer.Checkpoints) != checkpoints {
-			t.Errorf("an older build gets %d checkpoints: %v", len(answer.Checkpoints), err)
+			t.Errorf("a full answer has %d checkpoints: %v", len(answer.Checkpoints), err)
 		}
 	})
 }

@@ -6,10 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
+	"tally/cluster/internal/message"
 	"tally/counter"
 	"tally/fsm"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/need"
+	"tally/peer"
 	"tally/server"
 	"tally/storage"
 )
@@ -144,6 +148,27 @@ func TestOlderBuildIsRefusedAfterTheLevelHasRisen(t *testing.T) {
 		}
 		runBuild(n3, 3)
 		c.WaitAgree()
+	})
+}
+
+// Releases before 0.17.0 name no protocol. They would not understand what this build sends.
+func TestPeerWithoutAProtocolIsToldWhatToDo(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		c.WaitLeader()
+		port, err := peer.Open(peer.Config{
+			Network: c.Network().Host("old"), ListenAddr: "old:9101",
+			Self:    func() peer.Hello { return peer.Hello{NodeID: "old", HighestLevel: uint8(fsm.HighestLevel)} },
+			Resolve: func(id string) (string, bool) { return id + ":9101", true },
+			Logger:  hclog.NewNullLogger(),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = port.Close() }()
+		_, err = port.Call(t.Context(), "n1", message.MethodTerm, nil)
+		if refused, ok := errors.AsType[*peer.RefusedError](err); !ok || refused.Outdated || !strings.Contains(refused.Reason, "stop all nodes, upgrade them") {
+			t.Errorf("the call gave %v", err)
+		}
 	})
 }
 

@@ -52,7 +52,7 @@ func TestPeersJoinNoClusterWithAnotherList(t *testing.T) {
 					p.waitSays(n, "member", "has --peers n1:9101")
 				}
 
-				// Nodes of 0.10.0 ask for their place without comparing the lists.
+				// The leader compares the lists too.
 				request := fmt.Sprintf(`{"action":"place","id":%q,"peerAddr":"n4:9101","voter":true}`, strangers[0].MemberID())
 				ctx, cancel := context.WithTimeout(p.t.Context(), time.Second)
 				defer cancel()

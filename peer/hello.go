@@ -34,9 +34,8 @@ type Claim struct {
 
 const claimBytes = 8 + 4 + 1
 
-// ProtocolPipelines is the Hello.Protocol from which a node combines pipelined Raft requests,
-// reports their progress, and accepts a follower's term with a request for a read index.
-const ProtocolPipelines = 1
+// Protocol is the Hello.Protocol of this build. Releases before 0.17.0 send none.
+const Protocol = 1
 
 // Progress describes how recent a node's data is. It never goes backwards, even after a crash or
 // power loss.

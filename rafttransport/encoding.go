@@ -40,8 +40,7 @@ import (
 //	flags:       1 success, 2 no need to wait before the next request
 //	last log:    in a rejection, the PrevLogEntry to try next; see suggestPrevious
 //
-// While a request arrives slowly, messages with the single byte 3 report its progress. Only a node
-// that speaks peer.ProtocolPipelines gets them.
+// While a request arrives slowly, messages with the single byte 3 report its progress.
 //
 // Numbers are big-endian. This encoding replaces the library's reflection-based MessagePack, which
 // accounts for 5% of the CPU time per change.

@@ -52,7 +52,7 @@ func (t *Transport) EncodePeer(id raft.ServerID, _ raft.ServerAddress) []byte { 
 // The library starts one only when a follower has caught up, or at the first error after a success.
 // A distant follower that was away would otherwise get one request for each round trip.
 func (t *Transport) shouldPipeline(f *follower, term uint64) bool {
-	return t.config.Backlog != nil && f.matchedTerm.Load() == term && f.canPipeline()
+	return t.config.Backlog != nil && f.matchedTerm.Load() == term && f.hasIdle()
 }
 
 // nextRequest returns a request with the entries that did not fit into sent, or nil.

@@ -133,7 +133,6 @@ func TestSentinelsAnswerAfterAnElection(t *testing.T) {
 	})
 }
 
-// A leader of 0.10.0 advertises no address either.
 func TestNodesStandInForALeaderWithoutAnAddress(t *testing.T) {
 	runCluster(t, clustertest.Options{Configure: func(c *server.Config) {
 		switch c.NodeID {

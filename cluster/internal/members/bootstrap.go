@@ -272,7 +272,6 @@ func (b *Bootstrapper) confirm(call *peer.Call) error {
 	case b.Raft.Bootstrapped() || b.Raft.CurrentTerm() > 0:
 		return fmt.Errorf("%s has data", b.Raft.ID)
 	case b.Exchange.SetAside.Load() && (b.Peers == nil || b.Peers.Backup == nil):
-		// Version 0.21.0 ignores NodeInfo.SetAside, so it may still send a plan.
 		return errors.New(awaitsRestore(b.Raft.ID))
 	case b.Peers != nil && !b.Peers.hasVoters(plan):
 		return fmt.Errorf("%s was started with other --peers or --voters", b.Raft.ID)

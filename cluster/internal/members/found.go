@@ -85,7 +85,7 @@ func (p *Peers) checkEmpty(answer initialAnswer) string {
 		return fmt.Sprintf("waiting for a leader in the cluster of %s", id)
 	case p.difference(id, list) != "":
 		return p.difference(id, list) + "; make them equal"
-	case list.Restores != nil && *list.Restores != (p.Backup != nil):
+	case list.Restores != (p.Backup != nil):
 		return fmt.Sprintf("only one of %s and %s has --restore-from; give it to all peers, or to none", id, p.Raft.ID)
 	}
 	return ""

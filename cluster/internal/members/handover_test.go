@@ -8,32 +8,32 @@ import (
 	"tally/cluster/internal/status"
 )
 
-// The leader n1 sees the same status of n2 in each round. n3 runs 0.16.0.
+// The leader n1 sees the same status of n2 in each round. n3 has just started.
 func TestProbation(t *testing.T) {
 	const (
-		never = time.Hour
-		old   = `"role":"follower","appliedIndex":7`
-		fit   = old + `,"leaderPriority":1,"serving":true,"linked":["n1","n3"]`
+		never    = time.Hour
+		starting = `"role":"follower","appliedIndex":7`
+		fit      = starting + `,"leaderPriority":1,"serving":true,"linked":["n1","n3"]`
 	)
 	for name, test := range map[string]struct {
 		fields    string
 		handovers int
 		want      time.Duration
 	}{
-		"fit beside an old node": {fit, 0, 5 * time.Second},
-		"after two handovers":    {fit, 2, 20 * time.Second},
-		"after many handovers":   {fit, 10, 320 * time.Second},
-		"an old node":            {old, 0, never},
-		"behind":                 {fit + `,"appliedIndex":6`, 0, never},
-		"cut from the old node":  {fit + `,"linked":["n1"]`, 0, never},
-		"cut from the leader":    {fit + `,"linked":["n3"]`, 0, never},
+		"fit beside a starting node": {fit, 0, 5 * time.Second},
+		"after two handovers":        {fit, 2, 20 * time.Second},
+		"after many handovers":       {fit, 10, 320 * time.Second},
+		"a starting node":            {starting, 0, never},
+		"behind":                     {fit + `,"appliedIndex":6`, 0, never},
+		"cut from the starting node": {fit + `,"linked":["n1"]`, 0, never},
+		"cut from the leader":        {fit + `,"linked":["n3"]`, 0, never},
 	} {
 		view := status.View{
 			Self: message.NodeInfo{
 				ID: "n1", Linked: []string{"n2", "n3"},
 				Handovers: map[string][]int64{"n2": make([]int64, test.handovers)},
 			},
-			Answers: map[string]message.NodeInfo{"n2": infoOf(t, "n2", test.fields), "n3": infoOf(t, "n3", old)},
+			Answers: map[string]message.NodeInfo{"n2": infoOf(t, "n2", test.fields), "n3": infoOf(t, "n3", starting)},
 			Voters:  []string{"n1", "n2", "n3"},
 
 			EarlierCommit: 7,

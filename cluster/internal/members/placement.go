@@ -82,8 +82,8 @@ func (p *Peers) Describe() *message.PeerList {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.newcomers, func(_ string, since time.Time) bool { return time.Since(since) > newcomerTime })
-	list, restores := p.List, p.Backup != nil
-	list.Settled, list.Restores = p.settled.Load(), &restores
+	list := p.List
+	list.Settled, list.Restores = p.settled.Load(), p.Backup != nil
 	list.Newcomers = slices.Sorted(maps.Keys(p.newcomers))
 	return &list
 }

@@ -20,7 +20,7 @@ const (
 	unable                    // it would refuse changes, or most voters could not forward theirs
 	notServing                // it is not ready, for example because it is catching up
 	slow                      // its disk is
-	unknown                   // it has just started, or its build is older than 0.17.0
+	unknown                   // it has just started
 	fit
 )
 

@@ -56,7 +56,7 @@ func recoveryAdvice(self message.NodeInfo, answers []initialAnswer) string {
 	}
 	const advice = `stop all nodes and run "tally recover" on `
 	if len(unknown) > 0 {
-		return fmt.Sprintf("%sthe node with the newest log; to learn which that is, start or upgrade %s", advice, strings.Join(unknown, " and "))
+		return fmt.Sprintf("%sthe node with the newest log; to learn which that is, start %s with --peers", advice, strings.Join(unknown, " and "))
 	}
 	newest := slices.MaxFunc(survivors, func(a, b message.NodeInfo) int {
 		return cmp.Or(cmp.Compare(a.LastTerm, b.LastTerm), cmp.Compare(a.LastIndex, b.LastIndex), cmp.Compare(b.ID, a.ID))

@@ -16,8 +16,8 @@ func TestRecoveryAdviceComparesTermsFirst(t *testing.T) {
 		{4, 40, "on n1, which has the newest log (term 4, entry 40)"},
 		{2, 60, "on n2,"}, // n1 has entries of a deposed leader
 		{3, 49, "on n2,"},
-		{3, 50, "on n1,"},        // all nodes name the same one
-		{0, 40, "upgrade n1:91"}, // 0.10.0 reports no term
+		{3, 50, "on n1,"},               // all nodes name the same one
+		{0, 40, "n1:9101 with --peers"}, // without the flag, a node reports no term
 	} {
 		other := initialAnswer{
 			member: message.InitialMember{PeerAddr: "n1:9101"},

@@ -59,7 +59,7 @@ func (v View) othersAreSplit() bool {
 				votes++
 			}
 		}
-		// Builds before 0.17.0 report no links.
+		// A voter that has just started reports no links.
 		if answered && (len(voter.Linked) == 0 || votes > len(v.Voters)/2) {
 			return false
 		}
