@@ -21,8 +21,7 @@ const (
 	SeverityCritical Severity = "critical"
 )
 
-// Symptoms are the signs of trouble that a node sees in itself. A healthy node has none, and nodes
-// of 0.13.0 report none.
+// Symptoms are the signs of trouble that a node sees in itself. A healthy node has none.
 type Symptoms struct {
 	// NotReady says why the node has not been ready for longer than an election takes.
 	NotReady string `json:"notReady,omitempty"`

@@ -8,10 +8,9 @@ type Overview struct {
 	Nodes     map[string]NodeReport `json:"nodes"`
 	Elections []Election            `json:"elections"` // newest first
 	Activity  Activity              `json:"activity"`
-	// Findings is empty if the cluster is healthy, and nil from nodes of 0.13.0.
+	// Findings is empty if the cluster is healthy.
 	Findings []Finding `json:"findings,omitzero"`
-	// Callers has the busiest callers of the last minute, the one with most calls first. Nodes of
-	// 0.13.0 count none, and it is nil if such a node has answered.
+	// Callers has the busiest callers of the last minute, the one with most calls first.
 	Callers []ActiveCaller `json:"callers,omitzero"`
 }
 
@@ -36,7 +35,7 @@ type NodeReport struct {
 	StateBytesMax    uint64 `json:"stateBytesMax"` // 0: no limit
 	DiskFreeBytes    uint64 `json:"diskFreeBytes"`
 	DiskReserveBytes uint64 `json:"diskReserveBytes"`
-	// Viewers counts the open WebSockets, streams and long polls. Nodes of 0.11.0 report 0.
+	// Viewers counts the open WebSockets, streams and long polls.
 	Viewers uint64 `json:"viewers"`
 
 	// Requests counts the HTTP requests for counters, without watches. Refused counts those with a
@@ -52,7 +51,7 @@ type NodeReport struct {
 	// SyncSeconds is its quickest write to the log in the last second that had any, or 0 if unknown.
 	SyncSeconds float64 `json:"syncSeconds,omitempty"`
 	// VoterRoundTripSeconds is a voter's longest round trip to another voter. The timeouts are the
-	// node's settings. Nodes of 0.16.0 report none of these.
+	// node's settings.
 	VoterRoundTripSeconds     float64 `json:"voterRoundTripSeconds,omitzero"`
 	HeartbeatTimeoutSeconds   float64 `json:"heartbeatTimeoutSeconds,omitzero"`
 	LeaderLeaseTimeoutSeconds float64 `json:"leaderLeaseTimeoutSeconds,omitzero"`

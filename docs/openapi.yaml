@@ -3075,7 +3075,7 @@ components:
                   certificateSeconds: {description: The time that it has left; negative after its expiry., type: number}
                   restarts: {description: "Restarts within the last 30 minutes, if more than two. At most 10.", type: integer}
         findings:
-          description: What is wrong with the cluster, critical findings first. Nodes of 0.13.0 leave it out.
+          description: What is wrong with the cluster, critical findings first.
           type: array
           items:
             type: object

@@ -62,7 +62,7 @@ func newCommand(p *program) *cobra.Command {
 	root.SetFlagErrorFunc(explainFlagError)
 	p.settings.addFlags(root.PersistentFlags())
 	root.PersistentPreRunE = func(c *cobra.Command, _ []string) error {
-		// An export never sends its prefix to a node, and older nodes accept a pattern.
+		// An export never sends its prefix to a node, which would check it.
 		if prefix := c.Flags().Lookup("prefix"); prefix != nil {
 			if err := counter.CheckPrefix(prefix.Value.String()); err != nil {
 				return usagef("--prefix: %s", err.Detail)

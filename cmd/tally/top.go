@@ -89,9 +89,6 @@ func (p *program) topCallers(ctx context.Context, limit int) error {
 	if err != nil {
 		return err
 	}
-	if overview.Callers == nil {
-		return errors.New(top.NoCallers)
-	}
 	for _, m := range best.cluster.Members {
 		if _, reported := overview.Nodes[m.ID]; !reported {
 			fmt.Fprintf(p.Stderr, "note: the calls to %s are missing, because it does not answer %s; to find out why, run: tally status\n", m.ID, best.cluster.Node)

@@ -14,8 +14,8 @@ func (p *program) versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
-		Long: `Print the version and build details; include them in a bug report. Nodes of different versions work
-together if they all support the cluster level; see "tally cluster level".`,
+		Long: `Print the version and build details; include them in a bug report. During an upgrade, nodes of this
+version work together with those of the previous release; see "tally cluster level".`,
 		Example: "  tally version\n  tally version -o json",
 		Args:    arguments(0, 0, ""),
 		RunE: func(*cobra.Command, []string) error {

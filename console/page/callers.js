@@ -13,7 +13,7 @@ import { formatMs } from './traffic.js'
 
 const CALLERS_MAX = 10
 
-/** @param {Caller[]} [callers] the busiest first; a node of 0.13.0 reports none */
+/** @param {Caller[]} [callers] the busiest first; missing if the overview did not arrive */
 export function showCallers(callers) {
   $('#callers').hidden = !callers
   $('#callers tbody').replaceChildren(...(callers ?? []).slice(0, CALLERS_MAX).map(row))

@@ -18,7 +18,7 @@ export class ClusterView {
 
   /**
    * @param {import('../../sdk/js/types/index.d.ts').Cluster} cluster
-   * @param {{nodes: object, elections: object[], activity?: object, callers?: object[]}} [overview] an older node has none
+   * @param {{nodes: object, elections: object[], activity?: object, callers?: object[]}} [overview] missing if it did not arrive
    */
   show(cluster, { nodes, elections, activity, callers } = { nodes: {}, elections: [] }) {
     const reports = new Map(Object.entries(nodes))

@@ -8,7 +8,7 @@ const TILES = { '#health': ['member', 'no', 'not'], '#memory': ['state'], '#disk
 /**
  * Shows the findings of a node in the banner. The page itself judges nothing.
  *
- * @param {Finding[]} [findings] an older node has none, nor has an overview that did not arrive
+ * @param {Finding[]} [findings] missing if the overview did not arrive
  */
 export function showFindings(findings = [{ code: 'unjudged', severity: 'notice', text: 'this node has sent no findings', next: 'run: tally status' }]) {
   $('#dashboard').classList.remove('stale')

@@ -26,6 +26,7 @@ tests:
       - { series: 'tally_cluster_member_reachable{job="tally", instance="n1", member="n3"}', values: 1x40 }
       # What the node says about the others, and about the archive, does not count.
       - { series: 'tally_cluster_member_reachable{job="tally", instance="n2", member="n1"}', values: 1x10 0x30 }
+      - { series: 'tally_archive_interval_seconds{job="tally", instance="n2"}', values: 1x40 }
       - { series: 'tally_archive_lag_seconds{job="tally", instance="n2"}', values: 0x10 0+15x30 }
       # The node also falls behind, but that is not a second problem.
       - { series: 'tally_cluster_member_behind_entries{job="tally", instance="n1", member="n2"}', values: 0x10 0+5000x30 }
@@ -108,15 +109,6 @@ tests:
       - { series: 'tally_cluster_step_downs_total{job="tally-test", instance="n1"}', values: 1x40 2x5 3x15 }
     promql_expr_test:
       - { eval_time: 42m, expr: *firing }
-      - { eval_time: 50m, expr: 'count by (alertname, job) (ALERTS{alertstate="firing"})', exp_samples: [{ labels: '{alertname="TallyLeaderChanges", job="tally"}', value: 1 }] }
-
-  - name: elections among nodes of 0.16.0, and transfers among newer ones
-    interval: 1m
-    input_series:
-      - { series: 'tally_cluster_leaderships_total{job="tally", instance="n1"}', values: 1x40 2x5 3x15 }
-      - { series: 'tally_cluster_leaderships_total{job="tally-test", instance="n1"}', values: 1x40 2x5 3x15 }
-      - { series: 'tally_cluster_step_downs_total{job="tally-test", instance="n1"}', values: 0x60 }
-    promql_expr_test:
       - { eval_time: 50m, expr: 'count by (alertname, job) (ALERTS{alertstate="firing"})', exp_samples: [{ labels: '{alertname="TallyLeaderChanges", job="tally"}', value: 1 }] }
 
   - name: a follower that is behind lacks memory
@@ -284,6 +276,7 @@ tests:
   - name: the bucket is away, and returns after the log is gone
     interval: 1m
     input_series:
+      - { series: 'tally_archive_interval_seconds{job="tally", instance="n1"}', values: 1x100 }
       - { series: 'tally_archive_lag_seconds{job="tally", instance="n1"}', values: 9x10 60+60x10 9x80 }
       - { series: 'tally_archive_gaps_total{job="tally", instance="n1"}', values: 0x21 1x80 }
     promql_expr_test:

@@ -145,12 +145,6 @@ func (w *Writer) take(ctx context.Context, c candidate) (attachment, error) {
 	}
 	a.contested = a.wait > 0 || !c.isHeldBy(run)
 	a.claim.PollMs, a.claim.KeepMs = w.pollPeriod().Milliseconds(), w.config.Keep.Milliseconds()
-	if c.owner != "" && c.owner != run {
-		// Version 0.12.0 reads no claims, but stops without this file. A bucket may have locked it.
-		if err := w.config.Store.Delete(ctx, c.series.path(ownerFile)); err != nil {
-			w.config.Logger.Info("cannot delete a marker file that version 0.12.0 left in the archive; continuous backup continues", "error", err)
-		}
-	}
 	// Another retention needs no new claim. A full store would refuse it, and so never be pruned.
 	if c.own == c.newest && c.own.PollMs == a.claim.PollMs {
 		a.claim = c.own

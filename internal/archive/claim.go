@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"path"
 	"time"
 
@@ -29,9 +28,6 @@ const (
 	answerTime    = 3 * time.Second
 	// stopWaitMax shortens that wait for a node that stops, so that it uploads its last changes.
 	stopWaitMax = 8 * time.Second
-
-	// ownerFile has the run with which version 0.12.0 writes a series.
-	ownerFile = "owner"
 )
 
 // errTaken means that the series is no longer as this leader has left it.
@@ -85,20 +81,15 @@ type standing struct {
 	own     claim         // the run's newest claim, or the zero value
 	refused bool          // a running cluster has answered the run's claim
 	wait    time.Duration // the time in which a running cluster would answer
-	owner   string        // the content of ownerFile
 }
 
 // isHeldBy reports whether a run was the last to take the series.
 func (s standing) isHeldBy(run string) bool {
-	return run != "" && (s.newest.Run == run || s.owner == run && s.newest.number == 0)
+	return run != "" && s.newest.Run == run
 }
 
 func readStanding(ctx context.Context, store Store, s *series, run string) (standing, error) {
-	owner, err := readFile(ctx, store, s.path(ownerFile), claimBytesMax)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return standing{}, err
-	}
-	found := standing{owner: string(owner)}
+	var found standing
 	head := s.head()
 	for _, number := range s.claims[max(0, len(s.claims)-claimsRead):] {
 		c, err := readClaim(ctx, store, s.name, number)

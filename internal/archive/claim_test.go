@@ -114,14 +114,14 @@ func TestSeriesWithoutClaimsIsContinued(t *testing.T) {
 		store.damage(store.names("claim-")[0], remove)
 		n.Start()
 		like(t, c.WaitLeader())
-		if settle(c) != series || len(store.names("base-")) != 1 || len(store.names("owner")) != 0 || n.Status().Archive.Loss != "" {
+		if settle(c) != series || len(store.names("base-")) != 1 || n.Status().Archive.Loss != "" {
 			t.Errorf("got %v and %+v", store.names(""), n.Status().Archive)
 		}
 		wantNewest(t, store, n)
 	})
 }
 
-// A copy that runs version 0.12.0 writes without a claim.
+// A copy has uploaded an object, because the answer to its claim came too late.
 func TestSeriesWithAnotherHistoryIsAbandoned(t *testing.T) {
 	store := newMemory()
 	clustertest.Run(t, options(1, store, shortKeep), func(t *testing.T, c *clustertest.Cluster) {

@@ -119,7 +119,6 @@ func TestJudge(t *testing.T) {
 		"load":                       {[]change{symptoms("n2", counter.Symptoms{OverloadRate: 1.1, KeyAgeSeconds: 28})}, "overloaded keys_forgotten"},
 		"archive within interval":    {[]change{archive(counter.Archive{IntervalSeconds: 3600, LagSeconds: 3900})}, ""},
 		"archive overdue":            {[]change{overdue}, "archive_behind"},
-		"archive without interval":   {[]change{archive(counter.Archive{LagSeconds: 3000})}, ""},
 		"archive fails in every way": {[]change{archive(counter.Archive{Error: "a", MaintenanceError: "b", Loss: "c"})}, "archive_failing archive_maintenance archive_loss"},
 	} {
 		facts := healthy()

@@ -135,8 +135,8 @@ func (j *judge) archive() {
 		return
 	}
 	const checkStore = "check the archive's bucket or directory, its access keys, and that all nodes run with --backup-to"
-	// Only a leader uploads. Version 0.12.0 does not report its interval, which may be long.
-	if j.Cluster.Leader != nil && a.IntervalSeconds > 0 && a.LagSeconds > j.limits.ArchiveLagSeconds(a) {
+	// Only a leader uploads.
+	if j.Cluster.Leader != nil && a.LagSeconds > j.limits.ArchiveLagSeconds(a) {
 		j.warning("archive_behind", fmt.Sprintf("continuous backup is behind: the archive lacks the writes of the last %v", time.Duration(a.LagSeconds)*time.Second), checkStore)
 	}
 	if a.Error != "" {

@@ -25,7 +25,7 @@ type question struct {
 	Position uint64 `json:"position"`
 	Offset   *int64 `json:"offset,omitempty"`
 	Block    bool   `json:"block,omitempty"`
-	// Bytes is the size of the chunk; 0 means chunkBytesMax. Releases up to 0.16.0 ignore it.
+	// Bytes is the size of the chunk; 0 means chunkBytesMax.
 	Bytes uint32 `json:"bytes,omitempty"`
 }
 

@@ -50,7 +50,7 @@ func (o *others) borrow(ids []string, a axis, position uint64, expired bool) (_ 
 		case err == nil && reply.End[a] > position:
 			o.helper.Store(&id)
 			return block{reply.End, reply.Events}, true, nil
-		case err == nil && reply.segment().covers(a, position): // it cannot read the block, or runs 0.11.0
+		case err == nil && reply.segment().covers(a, position): // it cannot read the block
 			unsure = retryLater("this node does not have %s, but %s does", lacking(a, position), id)
 		case (err != nil || reply.Behind) && !expired && unsure == nil:
 			unsure = retryLater("this node does not have %s, and cannot learn yet whether %s does", lacking(a, position), id)

@@ -15,8 +15,7 @@ func preferredWait(lines []string) (time.Duration, bool) {
 	return min(time.Duration(seconds)*time.Second, waitMax), ok
 }
 
-// preferredEvents reads "events=4096" of the Prefer header, or returns 0. It is no query parameter,
-// because older nodes would refuse that.
+// preferredEvents reads "events=4096" of the Prefer header, or returns 0.
 func preferredEvents(lines []string) int {
 	events, _ := preferredNumber(lines, "events")
 	return min(events, pageEventsMax)

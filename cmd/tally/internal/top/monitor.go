@@ -199,7 +199,7 @@ type Snapshot struct {
 	Groups    []Group         `json:"groups"`    // the busiest first
 	Watched   int             `json:"watched"`
 	More      bool            `json:"more,omitempty"` // there are groups that are not watched
-	// Callers are those of the last minute, whatever groups they use. Nil means that the node counts none.
+	// Callers are those of the last minute, whatever groups they use. Nil means that no overview arrived.
 	Callers []counter.ActiveCaller `json:"callers,omitzero"`
 	Err     error                  `json:"-"` // why the snapshot is incomplete
 }
