@@ -141,5 +141,6 @@ class AsyncClient:
 
     async def close(self) -> None:
         """Ends all watches, waits for the other calls, including cancelled writes, and closes the connections."""
+        closing = self._dispatcher.close()  # raises in another event loop, and then the client stays open
         self._api.closed = True
-        await self._dispatcher.close()
+        await closing

@@ -8,8 +8,9 @@ import asyncio
 import contextvars
 import dataclasses
 import functools
+import os
 from collections import deque
-from collections.abc import Collection, Iterable
+from collections.abc import Awaitable, Collection, Iterable
 from typing import TYPE_CHECKING
 
 from . import _clock, _sharing
@@ -75,6 +76,8 @@ class Dispatcher:
         self._cluster = cluster
         self._connections = connections
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._pid = 0  # of the process that runs the loop
+        self._closing: asyncio.Task[None] | None = None  # the event loop keeps only a weak reference
         self._jobs: set[Job] = set()
         self._idle = asyncio.Event()  # set whenever the last job ends
         self._lanes: dict[Party, Lane] = {}
@@ -102,9 +105,12 @@ class Dispatcher:
                 log_abandoned(job, job.future.exception())  # it has failed just before the cancellation
             raise
 
-    async def close(self) -> None:
-        """Ends the polls of watches with Stopped, and waits for all other calls."""
-        self._own_loop()
+    def close(self) -> Awaitable[None]:
+        """Ends the polls of watches with Stopped, and waits for all other calls. It goes on if its caller is cancelled."""
+        self._closing = self._own_loop().create_task(self._close())
+        return asyncio.shield(self._closing)
+
+    async def _close(self) -> None:
         for job in [job for job in self._jobs if job.form is POLLS]:
             self._stop(job)
         while self._jobs:
@@ -119,7 +125,9 @@ class Dispatcher:
     def _own_loop(self) -> asyncio.AbstractEventLoop:
         loop = asyncio.get_running_loop()
         if self._loop is None:
-            self._loop = loop
+            self._loop, self._pid = loop, os.getpid()
+        elif self._pid != os.getpid():  # on a shared connection, we could read the parent's response
+            raise RuntimeError("this AsyncClient belongs to the parent process; create a new client after the fork")
         elif self._loop is not loop:
             raise RuntimeError("this AsyncClient belongs to another event loop; create one client for each loop")
         return loop
@@ -131,7 +139,7 @@ class Dispatcher:
         call = job.call
         try:
             failure = call.authorize()
-        except Exception as error:  # noqa: BLE001 - the caller receives it
+        except BaseException as error:  # noqa: BLE001 - the caller receives it, and close would wait for the job forever
             self._fail(job, error)
             return
         if failure:
@@ -267,7 +275,7 @@ class Dispatcher:
         if job.poll:
             job.poll.cancel()
 
-    def _fail(self, job: Job, error: Exception) -> None:
+    def _fail(self, job: Job, error: BaseException) -> None:
         self._end(job)
         if not job.future.done():
             job.future.set_exception(error)

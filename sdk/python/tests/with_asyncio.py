@@ -30,6 +30,7 @@ from scripted import (
     ScriptedTest,
     events,
     header,
+    in_child,
     outcome,
     problem,
 )
@@ -100,7 +101,7 @@ class Outcomes(ThroughAsyncClient, VirtualTime, test_client.Outcomes):
 
 
 class Failover(ThroughAsyncClient, VirtualTime, test_client.Failover):
-    test_a_child_opens_its_own_connection = None  # a child has another event loop
+    test_a_child_opens_its_own_connection = None  # a child is refused, as Configuration shows
 
 
 class Arguments(ThroughAsyncClient, VirtualTime, test_client.Arguments):
@@ -116,7 +117,21 @@ class Configuration(ThroughAsyncClient, VirtualTime, test_client.Configuration):
     def test_another_event_loop_is_refused(self) -> None:
         client = self.client(self.node(SUCCESS))
         self.assertEqual(outcome(client), 1)
-        self.assertRaisesRegex(RuntimeError, "one client for each loop", asyncio.run, client._client.get("g"))
+        for call in (client._client.get("g"), client._client.close()):
+            self.assertRaisesRegex(RuntimeError, "one client for each loop", asyncio.run, call)
+        self.assertEqual(outcome(client), 1)
+
+    def test_a_child_cannot_use_the_connections_of_its_parent(self) -> None:
+        node = self.node(SUCCESS)
+        client = self.client(node)
+        self.assertEqual(outcome(client), 1)
+        in_child(lambda: self.assertRaisesRegex(RuntimeError, "after the fork", outcome, client))
+        self.assertEqual((outcome(client), len(node.requests)), (1, 2))
+
+    def test_a_child_can_use_a_client_that_has_made_no_call(self) -> None:
+        node = self.node(SUCCESS)
+        client = AsyncClient(node.url)
+        in_child(lambda: self.assertEqual(outcome(Blocking(client)), 1))
 
 
 class Holds(ThroughAsyncClient, VirtualTime, test_holds.Holds):
@@ -394,6 +409,33 @@ class Cancellation(AsyncTest):
             await self.cancel(client.increase("g", "k"))
             await client.close()
         self.assertEqual((len(node.requests), len(set(header(node, "Idempotency-Key")))), (3, 1))
+
+    async def test_a_cancelled_close_closes_the_connections_after_the_last_write(self) -> None:
+        gate, closed = Gate(LOST), asyncio.Event()
+        node = self.node(gate, SUCCESS)
+        client = self.client(node)
+        connections = client._dispatcher._connections
+        close = connections.close
+
+        async def close_and_tell() -> None:
+            await close()
+            closed.set()
+
+        connections.close = close_and_tell
+        await self.cancel(client.increase("g", "k"))
+        await gate.arrival()
+        await self.cancel(client.close())
+        gate.open()
+        await asyncio.wait_for(closed.wait(), PATIENCE)
+        self.assertEqual(len(node.requests), 2)
+
+    async def test_a_write_ends_if_its_token_comes_from_a_cancelled_task(self) -> None:
+        token = mock.Mock(side_effect=[asyncio.CancelledError, "token"])
+        client = AsyncClient(self.node(SUCCESS).url, token=token)
+        with self.assertRaises(asyncio.CancelledError):
+            await client.batch(hold("increase"))
+        self.assertEqual(await asyncio.wait_for(client.batch(hold("release")), PATIENCE), SUCCESS.body)
+        await asyncio.wait_for(client.close(), PATIENCE)
 
     async def test_a_cancelled_write_that_fails_is_logged(self) -> None:
         for step, code in [(OUT_OF_BOUNDS, "out_of_bounds"), (LOST, "outcome_unknown")]:
