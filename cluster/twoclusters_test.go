@@ -318,6 +318,9 @@ func TestOfTwoRestoredNodesTheLaterOneServes(t *testing.T) {
 		d.wantNoWrite(nodes[0], replaced)
 		time.Sleep(noticed)
 		d.wantNoData(nodes[0], replaced)
+		nodes[1].Restart() // it checks its settings again, and finds the other cluster
+		d.wantWhole(7, nodes[1])
+		d.wantUndisturbed(nodes[1])
 		mustIncrease(d.t, nodes[1], 1)
 		nodes[0].SetAside()
 		nodes[0].Start()
@@ -369,6 +372,69 @@ func TestRestoredNodeIsNotReadyInTheWrongCluster(t *testing.T) {
 				n4.Restart()
 				d.wantUndisturbed(production...)
 				d.wantReason(n4, reason)
+			}, "initial-cluster")
+		})
+	}
+}
+
+// Nodes that start call every address in their settings, also if it is not a member's.
+func TestCallsDoNotMakeARestoredNodeReadyInTheWrongCluster(t *testing.T) {
+	need.Slow(t)
+	onBadDays(t, func(d badDay) {
+		machine := d.Node("n3")
+		production := []*clustertest.Node{d.Node("n1"), d.Node("n2"), d.replaceThird("n4")}
+		d.Isolate(machine)
+		d.restoreOnTestMachine(machine, production[2])
+		joinThrough(machine, "n1:9101", "n2:9101")
+		machine.Restart()
+		for _, n := range production {
+			n.Restart()
+			time.Sleep(noticed)
+		}
+		d.wantUndisturbed(production...)
+		d.wantReason(machine, "cannot join")
+	}, "initial-cluster", "join")
+}
+
+func TestScalingUpDoesNotMakeARestoredNodeReadyInTheWrongCluster(t *testing.T) {
+	need.Slow(t)
+	onBadDays(t, func(d badDay) {
+		production, machine := d.Nodes(), d.Add("n4")
+		d.Isolate(machine)
+		d.restoreOnTestMachine(machine, d.Node("n3"))
+		for _, n := range append([]*clustertest.Node{machine}, production...) {
+			n.Configure(func(config *server.Config) { config.Peers = []string{"n1:9101", "n2:9101", "n3:9101", "n4:9101"} })
+			n.Restart()
+			time.Sleep(noticed)
+		}
+		d.wantUndisturbed(production...)
+		d.wantReason(machine, "another cluster than that")
+	}, "peers")
+}
+
+// The test machine has the newer log, and an address at which production looks for a successor.
+func TestTestMachineThatIsToJoinStopsNothing(t *testing.T) {
+	need.Slow(t)
+	for name, shrink := range map[string]func(badDay) []*clustertest.Node{
+		"in place of a dead voter": func(d badDay) []*clustertest.Node { return d.Others(d.Node("n3")) },
+		"beside one restored node": func(d badDay) []*clustertest.Node {
+			d.recoverAlone(d.Nodes()...)
+			return []*clustertest.Node{d.Node("n1")}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onBadDays(t, func(d badDay) {
+				production, machine := shrink(d), d.Node("n3")
+				d.Isolate(machine)
+				alone(machine)
+				d.recoverAlone(machine)
+				machine.Crash()
+				d.Heal()
+				d.WaitLeader(production...)
+				joinThrough(machine, "n1:9101", "n2:9101")
+				machine.Start()
+				d.wantUndisturbed(production...)
+				d.wantReason(machine, "cannot join")
 			}, "initial-cluster")
 		})
 	}

@@ -53,7 +53,7 @@ func (p *Port) CallAddr(ctx context.Context, addr string, method Method, payload
 // openCalls opens a call connection and starts its goroutines. If nodeID is not empty, the peer
 // must have that ID.
 func (p *Port) openCalls(ctx context.Context, addr, nodeID string) (*outgoing, Hello, error) {
-	c, remote, err := p.dial(ctx, addr, kindCalls, nodeID)
+	c, remote, err := p.dial(ctx, addr, kindCalls, nodeID, Claim{})
 	if err != nil {
 		return nil, remote, err
 	}

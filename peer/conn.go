@@ -134,7 +134,7 @@ func (c *conn) Close() error {
 //
 // The addresses of a name are tried in turn. The name may be that of all nodes, so without a nodeID
 // another node with a cluster is preferred.
-func (p *Port) dial(ctx context.Context, addr string, kind StreamKind, nodeID string) (best *conn, hello Hello, failure error) {
+func (p *Port) dial(ctx context.Context, addr string, kind StreamKind, nodeID string, claim Claim) (best *conn, hello Hello, failure error) {
 	ctx, cancel := context.WithTimeout(ctx, p.deadlines.Handshake())
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
@@ -143,7 +143,7 @@ func (p *Port) dial(ctx context.Context, addr string, kind StreamKind, nodeID st
 		return nil, Hello{}, err
 	}
 	for i, address := range addresses {
-		c, remote, err := p.dialOne(ctx, address, len(addresses)-i, kind, nodeID)
+		c, remote, err := p.dialOne(ctx, address, len(addresses)-i, kind, nodeID, claim)
 		if err == nil && (nodeID != "" || remote.ClusterID != "" && remote.StartID != p.config.Self().StartID) {
 			if best != nil {
 				_ = best.Close()
@@ -165,7 +165,7 @@ func (p *Port) dial(ctx context.Context, addr string, kind StreamKind, nodeID st
 }
 
 // dialOne is dial for one address. It shares the time of ctx among the addresses that are left.
-func (p *Port) dialOne(ctx context.Context, address string, left int, kind StreamKind, nodeID string) (*conn, Hello, error) {
+func (p *Port) dialOne(ctx context.Context, address string, left int, kind StreamKind, nodeID string, claim Claim) (*conn, Hello, error) {
 	connecting := ctx
 	if deadline, _ := ctx.Deadline(); left > 1 {
 		var cancel context.CancelFunc
@@ -182,6 +182,7 @@ func (p *Port) dialOne(ctx context.Context, address string, left int, kind Strea
 		return nil, Hello{}, errClosed
 	}
 	h := handshake{conn: c, self: p.config.Self(), kind: kind}
+	h.self.Claim = claim
 	// A deadline in the past ends blocked reads and writes.
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
 	remote, err := h.client(nodeID)
@@ -202,7 +203,12 @@ func (p *Port) dialOne(ctx context.Context, address string, left int, kind Strea
 // Identify returns the hello of the node at an address. Both nodes skip their admission checks, but
 // with TLS the hello must match the certificate.
 func (p *Port) Identify(ctx context.Context, addr string) (Hello, error) {
-	c, remote, err := p.dial(ctx, addr, kindIdentify, "")
+	return p.IdentifyWith(ctx, addr, Claim{})
+}
+
+// IdentifyWith is Identify with a claim in this node's own hello.
+func (p *Port) IdentifyWith(ctx context.Context, addr string, claim Claim) (Hello, error) {
+	c, remote, err := p.dial(ctx, addr, kindIdentify, "", claim)
 	if err != nil {
 		return Hello{}, err
 	}

@@ -21,11 +21,12 @@ type Hello struct {
 	HighestLevel uint8  // the highest cluster level that the node's build supports
 	Progress            // state of the node's data when the process started
 	Protocol     uint8  // the highest version of the peer protocol that the node speaks
-	Claim        Claim  // set only in the answer to an Identify from another cluster
+	Claim        Claim  // set only by IdentifyWith, and in the answer to an Identify from another cluster
 }
 
 // Claim is what a node that serves a restored cluster tells a node of another cluster, which decides
-// from it whether its own cluster was replaced. The zero value claims nothing.
+// from it whether its own cluster was replaced. A node that asks in order to decide that sends only its Index.
+// The zero value claims nothing.
 type Claim struct {
 	Index  uint64 // of the last log entry
 	Source uint32 // the tag of the oldest epoch in the state

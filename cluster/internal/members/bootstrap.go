@@ -32,7 +32,6 @@ type Bootstrapper struct {
 	*Membership
 	InitialCluster []message.InitialMember
 	Identity       *olddata.Identity
-	Stable         raft.StableStore
 
 	joining    bool // see joiningKey
 	fromBackup bool // the new cluster begins with the data of a backup

@@ -64,6 +64,7 @@ type Config struct {
 
 	Logger     hclog.Logger
 	Raft       *raftnode.Node
+	Stable     raft.StableStore
 	Port       *peer.Port
 	Exchange   *status.Exchange
 	Members    *status.Members
@@ -84,7 +85,8 @@ type Membership struct {
 
 	awaitsOldCluster atomic.Bool     // see awaitOldCluster
 	oldNodes         oldNodes        // only awaitOldCluster reads it
-	wasCalled        atomic.Bool     // see CalledByOtherCluster
+	hasReplaced      atomic.Bool     // see HasReplacedOtherCluster
+	restoredAlone    atomic.Bool     // see restoredAloneKey
 	firstLook        <-chan struct{} // see AwaitFirstLook
 
 	// Only handOverIfDue uses probations.

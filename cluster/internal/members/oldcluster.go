@@ -2,6 +2,7 @@ package members
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +12,8 @@ import (
 
 	"tally/cluster/internal/raftnode"
 	"tally/cluster/internal/status"
+	"tally/peer"
+	"tally/storage"
 )
 
 const (
@@ -39,7 +42,7 @@ func (m *Membership) isNewlyRestored() bool {
 func (m *Membership) awaitOldCluster(ctx context.Context) {
 	started, silence := time.Now(), m.Raft.Deadlines.Scale(oldClusterSilence)
 	for {
-		for address, hello := range m.otherClustersAt(ctx, m.listed()) {
+		for address, hello := range m.otherClustersAt(ctx, m.listed(), peer.Claim{}) {
 			m.oldNodes.add(hello.NodeID, address)
 		}
 		if ctx.Err() != nil {
@@ -55,7 +58,34 @@ func (m *Membership) awaitOldCluster(ctx context.Context) {
 			return
 		}
 	}
+	if err := m.saveRestoredAlone(len(m.listed()) == 0); err != nil {
+		m.Fatal(fmt.Errorf("cannot record the end of the wait for the old cluster: %w", err))
+		return
+	}
 	m.serveClients()
+}
+
+// restoredAloneKey is 1 in the stable store if the settings named no other node when the wait ended, as on
+// a machine that tests a backup. Settings that name a cluster later mean that the node is to join that
+// cluster, and was not emptied first. Nothing else distinguishes it from a node that has replaced that cluster.
+var restoredAloneKey = []byte("RestoredAlone")
+
+func (m *Membership) loadRestoredAlone() {
+	value, err := m.Stable.GetUint64(restoredAloneKey)
+	if err != nil && !errors.Is(err, storage.ErrKeyNotFound) {
+		m.Fatal(fmt.Errorf("cannot read how this node was restored: %w", err))
+	}
+	m.restoredAlone.Store(value == 1)
+}
+
+func (m *Membership) saveRestoredAlone(alone bool) error {
+	if m.restoredAlone.Swap(alone) == alone {
+		return nil
+	}
+	if alone {
+		return m.Stable.SetUint64(restoredAloneKey, 1)
+	}
+	return m.Stable.SetUint64(restoredAloneKey, 0)
 }
 
 // oldNodes records when a restored node has last heard of each node of another cluster.

@@ -83,7 +83,7 @@ func (p *Peers) Run(ctx context.Context) {
 // ready, so a rolling update does not stop the next node while a majority depends on that one.
 func (p *Peers) Unsettled() string {
 	otherCluster := p.otherCluster.Load()
-	if otherCluster != nil && *otherCluster != "" && !p.HasReplacedOtherCluster() { // the call may have come during the check
+	if otherCluster != nil && *otherCluster != "" && !p.HasReplacedOtherCluster() { // the claim may have been made during the check
 		return *otherCluster
 	}
 	if p.settled.Load() {

@@ -35,7 +35,7 @@ func (m *Membership) watchForSuccessor(ctx context.Context, looked func()) {
 		if m.Raft.IsRestored() && len(m.Raft.Servers()) == 1 {
 			addresses = m.listed() // another node may have been restored while this one was down
 		}
-		for address, hello := range m.otherClustersAt(ctx, addresses) {
+		for address, hello := range m.otherClustersAt(ctx, addresses, peer.Claim{Index: m.Raft.LastIndex()}) {
 			if !m.isSuccessor(hello, address, slices.Contains(voters, address)) {
 				continue
 			}
@@ -97,5 +97,12 @@ func (m *Membership) Claim(asker peer.Hello) peer.Claim {
 	if !m.Raft.IsRestored() || m.awaitsOldCluster.Load() || !hasQuorum {
 		return peer.Claim{}
 	}
-	return peer.Claim{Index: m.Raft.LastIndex(), Source: m.Raft.Machine.EpochOf(0), Listed: slices.Contains(m.listed(), asker.PeerAddr)}
+	listed, index := m.listed(), m.Raft.LastIndex()
+	if m.restoredAlone.Load() && len(listed) > 0 && len(m.Raft.Servers()) == 1 {
+		return peer.Claim{} // see restoredAloneKey
+	}
+	if seeksSuccessor := asker.Claim.Index > 0; seeksSuccessor && asker.Claim.Index < index {
+		m.hasReplaced.Store(true)
+	}
+	return peer.Claim{Index: index, Source: m.Raft.Machine.EpochOf(0), Listed: slices.Contains(listed, asker.PeerAddr)}
 }

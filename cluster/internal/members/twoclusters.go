@@ -20,6 +20,7 @@ func (m *Membership) WatchOtherClusters() {
 	ctx, waits := m.Raft.Tasks.Ctx, m.isNewlyRestored()
 	m.awaitsOldCluster.Store(waits)
 	m.RefusalChanged()
+	m.loadRestoredAlone()
 	firstLook, endFirstLook := context.WithTimeout(ctx, m.Raft.Deadlines.Scale(firstLookMax))
 	m.firstLook = firstLook.Done()
 	m.Raft.Tasks.Start(func() {
@@ -74,13 +75,13 @@ func (m *Membership) serveClients() {
 // if its settings do not name them.
 func (m *Membership) CalledByOtherCluster(caller peer.Hello) {
 	m.oldNodes.add(caller.NodeID, caller.PeerAddr)
-	m.wasCalled.Store(true)
 }
 
-// HasReplacedOtherCluster reports whether this node is restored, and has taken the place of a member of
-// another cluster that still runs, or has run since this node's start. That explains why its settings
-// name nodes of another cluster, and those nodes must not make it unready.
-func (m *Membership) HasReplacedOtherCluster() bool { return m.wasCalled.Load() && m.Raft.IsRestored() }
+// HasReplacedOtherCluster reports whether a node of an older cluster has looked for its successor here
+// since this node's start, and has received a claim. That explains why this node's settings name nodes of
+// another cluster, and those nodes must not make it unready. Other calls prove nothing, because nodes
+// call every address in their settings.
+func (m *Membership) HasReplacedOtherCluster() bool { return m.hasReplaced.Load() }
 
 // listed returns the addresses of the other nodes in this node's settings.
 func (m *Membership) listed() []string {
@@ -94,7 +95,7 @@ func (m *Membership) listed() []string {
 
 // otherClustersAt asks all addresses at once. It yields those at which a node of another cluster answers,
 // each as soon as its hello arrives.
-func (m *Membership) otherClustersAt(ctx context.Context, addresses []string) iter.Seq2[string, peer.Hello] {
+func (m *Membership) otherClustersAt(ctx context.Context, addresses []string, own peer.Claim) iter.Seq2[string, peer.Hello] {
 	return func(yield func(string, peer.Hello) bool) {
 		var asked sync.WaitGroup
 		defer asked.Wait()
@@ -103,7 +104,7 @@ func (m *Membership) otherClustersAt(ctx context.Context, addresses []string) it
 		hellos, answered := make([]peer.Hello, len(addresses)), make(chan int, len(addresses))
 		for i, address := range addresses {
 			asked.Go(func() {
-				hellos[i], _ = m.Port.Identify(ctx, address) // without an answer, the hello is empty
+				hellos[i], _ = m.Port.IdentifyWith(ctx, address, own) // without an answer, the hello is empty
 				answered <- i
 			})
 		}
