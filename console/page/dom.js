@@ -8,6 +8,9 @@ for (const type of ['pointermove', 'pointerdown']) {
   })
 }
 
+/** @type {(list: Element) => boolean} whether its rows keep their places now */
+export const isAimedAt = (list) => list.children.length > 0 && Boolean(aimedAt.area?.contains(list)) && performance.now() < aimedAt.untilMs
+
 /** @type {(selector: string) => HTMLElement} */
 export const $ = (selector) => document.querySelector(selector)
 
@@ -50,7 +53,7 @@ export function write(place, text) {
 export function showRows(list, items, idOf, create, update) {
   const ids = new Set(items.map(idOf))
   for (const row of list.children) row.inert = !ids.has(row.dataset.id)
-  if (list.children.length > 0 && aimedAt.area?.contains(list) && performance.now() < aimedAt.untilMs) {
+  if (isAimedAt(list)) {
     for (const row of list.children) if (!row.inert) update(row, items.find((item) => idOf(item) === row.dataset.id))
     return
   }

@@ -1,6 +1,6 @@
 import { NoChange, isPending, makeChange } from './changes.js'
 import { Chart, History } from './chart.js'
-import { $, element, format, plural, repeat, showName, showRows, write } from './dom.js'
+import { $, element, format, isAimedAt, plural, repeat, showName, showRows, write } from './dom.js'
 import { REFRESH_MS } from './pages.js'
 import { CONTRIBUTIONS_PATH, showContributors } from './rankings.js'
 
@@ -200,7 +200,7 @@ export class GroupView {
   async #read() {
     if (this.#signal.aborted) return
     const [read, before] = [++this.#reads, this.#counters]
-    const { data, error } = await this.#tally.getGroupCounters({ groupID: this.#group, timeout: this.#nodes.readMs, signal: this.#signal }).catch((error) => ({ error }))
+    const { data, error } = await this.#tally.getGroupCounters({ groupID: this.#group, signal: this.#nodes.limitRead(this.#signal) }).catch((error) => ({ error }))
     if (read !== this.#reads) return
     this.#lastRead = data ? 'answered' : error.reason === 'forbidden' ? 'refused' : 'failed'
     if (!data) return this.#show()
@@ -228,11 +228,12 @@ export class GroupView {
       write(row.querySelector('small'), `${showName(key)} ${value > 0 ? '+' : '−'}${format(value.replace('-', ''))}, expires ${remaining(expires)}`)
       this.#markPending(row, ['hold', hold])
     }
-    const folded = holds.slice(HOLDS_UNFOLDED)
     const idOf = ({ hold, key }) => JSON.stringify([hold, key]) // a hold can cover several counters
-    showRows($('#holds > ul'), holds.slice(0, HOLDS_UNFOLDED), idOf, create, update)
-    showRows($('#holds details ul'), folded, idOf, create, update)
-    write($('#holds summary'), `${folded.length} more${next ? `, of over ${HOLDS_MAX} in all` : ''}`)
+    // While rows keep their places, a hold that belongs in the other list has not ended.
+    const show = (list, part) => showRows(list, isAimedAt(list) ? holds : part, idOf, create, update)
+    show($('#holds > ul'), holds.slice(0, HOLDS_UNFOLDED))
+    show($('#holds details ul'), holds.slice(HOLDS_UNFOLDED))
+    write($('#holds summary'), `${$('#holds details ul').children.length} more${next ? `, of over ${HOLDS_MAX} in all` : ''}`)
     $('#holds details').hidden = !$('#holds details li')
     $('#holds').hidden = !$('#holds li')
   }

@@ -21,6 +21,7 @@ const BEST_FIRST = ['ready', 'waiting', 'foreign', 'down']
 export class Nodes {
   #urls
   #left = new AbortController()
+  #reads = new AbortController()
   /** @type {State} of the current node, at the last check */
   state = 'down'
 
@@ -30,9 +31,14 @@ export class Nodes {
     this.first = this.current = this.#urls[0]
   }
 
-  /** How long a read may take. */
-  get readMs() {
-    return this.state === 'ready' ? READ_MS : UNREADY_READ_MS
+  /**
+   * Returns the signal that ends one read.
+   *
+   * @param {AbortSignal} [signal] of the caller
+   * @param {number} [timeoutMs]
+   */
+  limitRead(signal, timeoutMs = this.state === 'ready' ? READ_MS : UNREADY_READ_MS) {
+    return AbortSignal.any([AbortSignal.timeout(timeoutMs), this.#reads.signal, ...(signal ? [signal] : [])])
   }
 
   /** Sends a request of the client, which knows only the first node, to the current one. */
@@ -50,8 +56,8 @@ export class Nodes {
     return async (path, query = {}, signal = undefined) => {
       const search = new URLSearchParams(Object.entries(query).filter(([, value]) => value !== undefined))
       // A node describes the cluster without a leader, too.
-      const timeout = AbortSignal.timeout(/^\/v1\/cluster(\/overview)?$/.test(path) ? CLUSTER_READ_MS : this.readMs)
-      const [reply, body] = await this.fetch(`${this.first}${path}?${search}`, { headers, signal: signal ? AbortSignal.any([signal, timeout]) : timeout })
+      const timeoutMs = /^\/v1\/cluster(\/overview)?$/.test(path) ? CLUSTER_READ_MS : undefined
+      const [reply, body] = await this.fetch(`${this.first}${path}?${search}`, { headers, signal: this.limitRead(signal, timeoutMs) })
         .then(async (reply) => [reply, await reply.json()])
         .catch(() => Promise.reject(new Error(this.state === 'waiting' ? 'The node is not ready.' : 'The node does not answer.')))
       if (reply.ok) return body
@@ -64,8 +70,14 @@ export class Nodes {
   /** Moves to another node if that is in a better state than the current one. */
   async check() {
     const states = new Map([[this.current, await ask(this.current)]])
+    const isSilent = states.get(this.current) === 'down'
+    if (isSilent) {
+      // Reads that began while the node was ready may hold all connections. Ask again without them.
+      this.#reads.abort()
+      this.#reads = new AbortController()
+    }
     if (states.get(this.current) !== 'ready') {
-      await Promise.all(this.#urls.filter((url) => url !== this.current).map(async (url) => states.set(url, await ask(url))))
+      await Promise.all(this.#urls.filter((url) => isSilent || url !== this.current).map(async (url) => states.set(url, await ask(url))))
     }
     const [[best, state]] = [...states].sort(([, a], [, b]) => BEST_FIRST.indexOf(a) - BEST_FIRST.indexOf(b))
     this.state = state

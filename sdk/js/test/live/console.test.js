@@ -378,6 +378,16 @@ describe('the console', skipFor(missingForBrowser()), () => {
       assert.ok(y >= 0 && y + height <= 300, 'the error is out of view')
     })
 
+    test('does not gray out a hold that will move up from the folded list', async (t) => {
+      for (const hold of ['a', 'b', 'c', 'd']) await tally.increase('queue', 'sold', { hold, ttl: '1h' })
+      const page = await openGroup(t, 'queue')
+      await page.getByText('1 more').click()
+      await page.evaluate('{ const now = performance.now(); performance.now = () => now }')
+      await page.getByRole('button', { name: 'Release a' }).click()
+      await page.locator('#holds li[inert] b:text-is("a")').waitFor()
+      assert.deepEqual(await page.locator('#holds li:not([inert]) b, #holds summary').allTextContents(), ['b', 'c', '1 more', 'd'])
+    })
+
     test('sets once for a double click', async (t) => {
       await tally.set('twice', 'likes', 1)
       const page = await openGroup(t, 'twice')
@@ -410,6 +420,69 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.unrouteAll()
       await noneIsPending(page)
       assert.deepEqual([await page.locator('#changes').innerText(), await tally.get('doubt')], ['', { likes: 1 }])
+    })
+
+    test('does not deny a change whose outcome is unknown at sign-out', async (t) => {
+      await tally.set('leaving', 'likes', 0)
+      const page = await openGroup(t, 'leaving')
+      await routeChanges(page, (route) => route.fetch().then(() => route.abort()).catch(() => {}))
+      await page.getByRole('button', { name: 'Increase likes' }).click()
+      await page.locator('#counters output', { hasText: '1' }).waitFor()
+      await page.getByRole('button', { name: 'Sign out' }).click()
+      await noneIsPending(page)
+      assert.match(await page.locator('#changes').innerText(), /^Increase likes in leaving may or may not have been applied/)
+    })
+
+    test('counts a click once while both followers are frozen', async (t) => {
+      await tally.set('frozen', 'likes', 0)
+      const { leader } = await tally.cluster()
+      const page = await open(t, leader?.url ?? '')
+      await page.evaluate("location.hash = 'frozen'")
+      await signIn(page, admin)
+      await page.locator('#group:not(.old) output').waitFor()
+      // The followers freeze after the click, so the leader is likely to accept a change that it cannot commit.
+      let frozen
+      await routeChanges(page, async (route) => {
+        await (frozen ??= Promise.all(Object.keys(cluster.nodes).filter((id) => id !== leader?.id).map((id) => cluster.run('pause', id))))
+        await route.continue().catch(() => {})
+      })
+      await page.getByRole('button', { name: 'Increase likes' }).click()
+      try {
+        await page.getByText(`${new URL(leader?.url ?? '').host} is not ready`).waitFor()
+        await page.locator('#group.old').waitFor()
+      } finally {
+        await frozen
+        await cluster.run('up')
+      }
+      await noneIsPending(page)
+      const outcome = await page.locator('#changes').innerText()
+      assert.match(outcome, /^$|nothing was changed/)
+      assert.deepEqual(await tally.get('frozen'), { likes: outcome ? 0 : 1 })
+    })
+
+    test('does not take a node for down while reads use up its connections', async (t) => {
+      const page = await open(t, cluster.nodes.n1)
+      await signIn(page, admin)
+      await page.getByText('Connected to ').waitFor()
+      await page.getByRole('searchbox').waitFor()
+      // One read hangs, and stands for all six. No other node answers.
+      const said = await page.evaluate(() => new Promise((resolve) => {
+        const { fetch } = window
+        let read
+        window.fetch = async (url, init) => {
+          const { origin, pathname } = new URL(String(url))
+          if (!read && pathname === '/v1/groups') {
+            read = { origin, signal: init.signal }
+            const connection = document.querySelector('#connection')
+            new MutationObserver(() => connection.className === 'ready' || resolve(connection.textContent)).observe(connection, { childList: true })
+            return new Promise((_, reject) => init.signal.addEventListener('abort', reject))
+          }
+          if (!read || !['/readyz', '/livez'].includes(pathname)) return fetch(url, init)
+          if (origin === read.origin && read.signal.aborted) return new Response('', { status: 503 })
+          throw new TypeError('no answer')
+        }
+      }))
+      assert.match(said, /is not ready$/)
     })
 
     test('completes the change of a group that was left, and shows its error', async (t) => {
