@@ -195,6 +195,24 @@ func TestMergeCountsOnceAfterARowHasExpired(t *testing.T) {
 	wantValue(t, calls, "g", "likes", 1)
 }
 
+// A long merge reaches rows after their deadlines, which nodes refuse in ttlIfNone.
+func TestMergeSkipsRowsThatExpireMeanwhile(t *testing.T) {
+	calls := servertest.Start(t).Client()
+	began := time.Now().Add(-time.Hour)
+	deadline := began.Add(time.Minute).UTC().Format(time.RFC3339)
+	file := usersHeader + "g,daily,,5," + deadline + "\ng,daily,ann,2\ng,likes,ann,1\ng,likes,bob,1," + deadline + "\ng,views,,7\n"
+	table, err := Parse([]byte(file), began, Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := fitAndWrite(t, Merge{Table: table, Cluster: calls, Keys: likesAreChoices}, short); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := calls.Get(t.Context(), "g"); err != nil || fmt.Sprint(got.Counters) != "[{likes 1} {views 7}]" {
+		t.Errorf("got %v, %v", got.Counters, err)
+	}
+}
+
 // Version 0.13.0 does this exactly, so a merge that fits must keep all IDs.
 func TestEditedFileAddsCountersIfTheMergeBarelyFits(t *testing.T) {
 	need.Slow(t)

@@ -7,6 +7,7 @@ import (
 	"math/big"
 	"slices"
 	"strings"
+	"time"
 
 	"tally/counter"
 )
@@ -22,6 +23,8 @@ type addition struct {
 	// reconciled is set if the user has contributions in the cluster. The ID is recorded even if they
 	// supersede all rows, or a repeated merge would add the rows after the user has withdrawn those.
 	reconciled *reconciled
+	// expiries has the expiries that the file gives to the group's counters, by key.
+	expiries map[string]counter.Expiry
 }
 
 func (a *addition) isPlain() bool { return a.rows[0].User == "" }
@@ -34,23 +37,30 @@ func (a *addition) added() []Row {
 	return a.rows
 }
 
+// live returns the added rows that have not expired since the file was read. Nodes would refuse their
+// deadlines, and a contribution would bring its expired counter back without one.
+func (a *addition) live(nowMs int64) []Row {
+	hasPassed := func(e counter.Expiry) bool { return e.Rule == counter.ExpireAt && e.Ms <= nowMs }
+	return slices.DeleteFunc(slices.Clone(a.added()), func(r Row) bool { return hasPassed(r.Expiry) || hasPassed(a.expiries[r.Key]) })
+}
+
 // additionsOf returns the additions for the rows of one group. Plain counts come first, because they
 // create the counters with their deadlines. Users follow in the order of their rows.
 func (m Merge) additionsOf(group []Row) []addition {
 	var counts, users []addition
-	indexOf := map[string]int{}
+	indexOf, expiries := map[string]int{}, map[string]counter.Expiry{}
 	for rows := range runs(group, sameCounter) {
 		for _, row := range rows {
 			switch at, known := indexOf[row.User]; {
 			case row.User == "":
-				row.Value = plainCount(rows).Int64()
+				row.Value, expiries[row.Key] = plainCount(rows).Int64(), row.Expiry
 				counts = append(counts, addition{rows: []Row{row}, id: onceID(m.ID, row.Group, "counter", row.Key)})
 			case row.Value == 0: // the same as no contribution
 			case known:
 				users[at].rows = append(users[at].rows, row)
 			default:
 				indexOf[row.User] = len(users)
-				users = append(users, addition{rows: []Row{row}, id: onceID(m.ID, row.Group, "user", row.User)})
+				users = append(users, addition{rows: []Row{row}, id: onceID(m.ID, row.Group, "user", row.User), expiries: expiries})
 			}
 		}
 	}
@@ -159,8 +169,9 @@ const wholeBatch = -1
 func (b *mergeBatch) operations() (operations []counter.Operation, owners []int) {
 	operations = append(operations, once(b.group, b.id))
 	owners = append(owners, wholeBatch)
+	nowMs := time.Now().UnixMilli()
 	for i, a := range b.additions {
-		for _, o := range a.operations(int64(i)) {
+		for _, o := range a.operations(int64(i), nowMs) {
 			operations = append(operations, o)
 			owners = append(owners, i)
 		}
@@ -177,13 +188,13 @@ func (b *mergeBatch) drop(from, to int) (rows int) {
 	return rows
 }
 
-func (a *addition) operations(tiebreak int64) (operations []counter.Operation) {
+func (a *addition) operations(tiebreak, nowMs int64) (operations []counter.Operation) {
 	first := &a.rows[0]
 	if a.id != "" {
 		operations = append(operations, once(first.Group, a.id))
 	}
 	if a.isPlain() {
-		for _, row := range a.rows {
+		for _, row := range a.live(nowMs) {
 			operations = append(operations, row.merged(counter.Increase))
 		}
 		return operations
@@ -197,7 +208,7 @@ func (a *addition) operations(tiebreak int64) (operations []counter.Operation) {
 	if none.All || len(none.Keys) > 0 {
 		operations = append(operations, none)
 	}
-	for _, row := range a.added() {
+	for _, row := range a.live(nowMs) {
 		o := row.merged(counter.Contribute)
 		if !none.All && !slices.Contains(none.Keys, row.Key) { // a sum
 			o.Kind = counter.IncreaseContribution
