@@ -8,7 +8,7 @@ import (
 	"tally/internal/inspect"
 )
 
-// Usage returns fsm.Machine.Usage of this node. It is for the packages of this module. The read is
+// Usage returns fsm.Machine.Usage of this node. The read is
 // linearizable and not rate-limited.
 func (n *Node) Usage(ctx context.Context, q inspect.UsageQuery) (inspect.UsagePage, error) {
 	if _, err := n.admitRead(ctx, counter.Caller{}, false); err != nil {

@@ -139,7 +139,7 @@ func TestNewContributionsNeedMemory(t *testing.T) {
 	n.mutate(set("g", by("a", 1)))
 	before := n.Bytes()
 	n.mutate(contribute("ann", "g", by("a", 1)))
-	hasAll := func(o counter.Operation) bool { return n.HasAll(new(mutation(o).Mutation)) }
+	hasAll := func(o counter.Operation) bool { return n.HasAll(new(mutation(o).Mutation), 0) }
 	if n.Bytes() <= before || hasAll(give("bob", "g", by("a", 1))) || !hasAll(give("ann", "g", by("a", 1))) || !hasAll(withdraw("bob", "g", "a")) {
 		t.Errorf("the state grew from %d to %d bytes, or HasAll is wrong", before, n.Bytes())
 	}

@@ -60,7 +60,7 @@ func TestSettle(t *testing.T) {
 		if got != c.want {
 			t.Errorf("%+v:\ngot  %s\nwant %s", c.operations, got, c.want)
 		}
-		if gone := confirm("g", "gone", by("tokens", 1)); !n.HasAll(&counter.Mutation{Operations: []counter.Operation{gone}}) {
+		if gone := confirm("g", "gone", by("tokens", 1)); !n.HasAll(&counter.Mutation{Operations: []counter.Operation{gone}}, 0) {
 			t.Error("a full state would refuse to settle")
 		}
 	}
@@ -225,7 +225,7 @@ func TestNewHoldsNeedMemory(t *testing.T) {
 	n.mutate(held("known", 1000, increase("g", by("a", 1))))
 	for id, want := range map[string]bool{"known": true, "new": false} {
 		m := mutation(held(id, 1000, increase("g", by("a", 1)))).Mutation
-		if got := n.HasAll(&m); got != want {
+		if got := n.HasAll(&m, 0); got != want {
 			t.Errorf("%s: %t, want %t", id, got, want)
 		}
 	}

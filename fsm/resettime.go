@@ -10,7 +10,7 @@ import (
 )
 
 // ResetTime sets log time back to now, for a new cluster that takes over a state whose log time is
-// ahead of the clocks. It is for the packages of this module, and only for a machine outside a
+// ahead of the clocks. It is only for a machine outside a
 // cluster. After an error, the state is unchanged.
 //
 // Counters, holds and contributions expire when they would have in the old cluster, whose log time

@@ -22,7 +22,7 @@ const (
 // idSampleMax is how many deduplication IDs Usage reads to estimate when all of them expire.
 const idSampleMax = 4096
 
-// Usage measures the next groups of a query. It is for the packages of this module. The page's Next
+// Usage measures the next groups of a query. The page's Next
 // is the query's After for the next call. What has expired counts until it is removed.
 func (m *Machine) Usage(q inspect.UsageQuery) inspect.UsagePage {
 	page := inspect.UsagePage{Parts: []inspect.Part{}}

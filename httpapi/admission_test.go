@@ -11,7 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/counter"
@@ -23,17 +22,8 @@ import (
 	"tally/service"
 )
 
-func admittedBy(t *testing.T, controller *admission.Controller) func(*httpapi.Config) {
-	return func(c *httpapi.Config) {
-		c.Service = service.New(service.Config{
-			Node: c.Backend.(*memory),
-			Hub:  c.Hub, Admission: controller, RequestTimeout: time.Second,
-			Refuse: service.RefuseGroups(nil), Logger: hclog.NewNullLogger(),
-		})
-		if err := controller.Metrics.Register(c.Registerer); err != nil {
-			t.Fatal(err)
-		}
-	}
+func admittedBy(controller *admission.Controller) service.Config {
+	return service.Config{Admission: controller, RequestTimeout: time.Second}
 }
 
 // sendHead opens a connection, and sends a request without its body.
@@ -105,7 +95,7 @@ func TestProbeOnANewConnectionHasItsOwnQueue(t *testing.T) {
 func TestOverloadChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		controller := admission.New(admission.Config{})
-		a := newAPI(t, admittedBy(t, controller))
+		a := newAPIWith(t, admittedBy(controller))
 		release := admissiontest.TakePlaces(controller)
 		a.do("POST", "/v1/groups/g/counters/n/increase", "").isOverloaded()
 		results := a.do("POST", "/v1/bulk", bulkOf(distinctChanges(3)...)).bulk()
@@ -121,7 +111,7 @@ func TestOverloadChangesNothing(t *testing.T) {
 
 func TestWaitingForAClientHoldsNoPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newAPI(t, admittedBy(t, admission.New(admission.Config{})))
+		a := newAPIWith(t, admittedBy(admission.New(admission.Config{})))
 		p := pipePort(t, a.handler, 0)
 		const increase = "/v1/groups/g/counters/n/increase"
 		p.sendHead("POST "+increase, "Content-Type: application/json", "Content-Length: 8")
@@ -141,7 +131,7 @@ func TestWaitingForAClientHoldsNoPlace(t *testing.T) {
 func TestBusyNodeReportsItsDelayToServices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		controller := admission.New(admission.Config{})
-		a := newAPI(t, admittedBy(t, controller))
+		a := newAPIWith(t, admittedBy(controller))
 		const increase = "/v1/groups/g/counters/n/increase"
 		wantDelay := func(got reply, want string) {
 			t.Helper()
@@ -172,7 +162,7 @@ func TestDelayIncludesTheWaitToBeRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var polls slowPolls
 		controller := admission.New(admission.Config{Scheduler: &polls})
-		a := newAPI(t, admittedBy(t, controller))
+		a := newAPIWith(t, admittedBy(controller))
 		p := pipePortOf(t, httpapi.ServerConfig{Handler: a.handler, Admission: controller})
 		admissiontest.TakePlaces(controller)() // the node counts as busy for a second
 		polls.took.Store(int64(400 * time.Millisecond))
@@ -230,7 +220,7 @@ func heldConnection(t *testing.T, earlier []string, before func(*admission.Contr
 	var polls slowPolls
 	controller := admission.New(admission.Config{Scheduler: &polls})
 	t.Cleanup(controller.Close)
-	a := newAPI(t, admittedBy(t, controller), usersByHeader)
+	a := newAPIWith(t, admittedBy(controller), usersByHeader)
 	conn, err := pipePortOf(t, httpapi.ServerConfig{Handler: a.handler, Admission: controller}).dial()
 	if err != nil {
 		t.Fatal(err)

@@ -10,11 +10,12 @@ import (
 	"tally/counter"
 	"tally/httpapi"
 	"tally/identity"
+	"tally/service"
 )
 
 func TestBadConfigurationIsRefused(t *testing.T) {
 	taken := prometheus.NewRegistry()
-	if _, err := httpapi.New(httpapi.Config{Backend: newMemory(), Registerer: taken}); err != nil {
+	if _, err := httpapi.New(withService(httpapi.Config{Backend: newMemory(), Registerer: taken}, service.Config{})); err != nil {
 		t.Fatal(err)
 	}
 	for name, config := range map[string]httpapi.Config{
@@ -29,7 +30,7 @@ func TestBadConfigurationIsRefused(t *testing.T) {
 		"origin with port 443":  {Backend: newMemory(), CORSOrigins: []string{"https://example.org:443"}},
 		"null origin":           {Backend: newMemory(), CORSOrigins: []string{"null"}},
 	} {
-		if _, err := httpapi.New(config); err == nil {
+		if _, err := httpapi.New(withService(config, service.Config{})); err == nil {
 			t.Errorf("%s is taken", name)
 		}
 	}
@@ -48,7 +49,7 @@ func TestRefusedGroups(t *testing.T) {
 		{"ab*ba", []string{"abba", "abXba"}, []string{"aba"}},
 		{"*", []string{"anything"}, nil},
 	} {
-		a := newAPI(t, func(config *httpapi.Config) { config.RefuseGroups = []string{c.pattern} })
+		a := newAPIWith(t, service.Config{Refuse: service.RefuseGroups([]string{c.pattern})})
 		for _, group := range c.refused {
 			a.do("POST", "/v1/batch", `{"operations":[{"op":"increase","group":`+quoted(group)+`,"counters":{"a":1}}]}`).problem(counter.UnsupportedGroup)
 		}
@@ -56,7 +57,7 @@ func TestRefusedGroups(t *testing.T) {
 			a.do("POST", "/v1/batch", `{"operations":[{"op":"increase","group":`+quoted(group)+`,"counters":{"a":1}}]}`).ok()
 		}
 	}
-	newAPI(t, func(config *httpapi.Config) { config.RefuseGroups = []string{} }).do("POST", "/v1/groups/g@TOPIC%23/counters/a/increase", "").ok()
+	newAPIWith(t, service.Config{Refuse: service.RefuseGroups([]string{})}).do("POST", "/v1/groups/g@TOPIC%23/counters/a/increase", "").ok()
 }
 
 // A group can be older than the pattern that refuses it.
@@ -65,7 +66,7 @@ func TestRefusedGroupsAreDeletedByPrefix(t *testing.T) {
 	for _, group := range []string{"test-1", "test-2", "test-3"} {
 		before.do("POST", "/v1/groups/"+group+"/counters/a/increase", "").ok()
 	}
-	after := newAPI(t, func(config *httpapi.Config) { config.Backend, config.RefuseGroups = before.backend, []string{"*-2"} })
+	after := newAPIWith(t, service.Config{Refuse: service.RefuseGroups([]string{"*-2"})}, func(config *httpapi.Config) { config.Backend = before.backend })
 	if got := after.do("DELETE", "/v1/groups?prefix=test-", "").body; !strings.Contains(got, `"deletedGroups":3`) {
 		t.Error(got)
 	}

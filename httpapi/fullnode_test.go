@@ -26,7 +26,7 @@ const (
 func withMemoryLimit(t *testing.T, scenario func(t *testing.T, p port, fill func(bool))) {
 	synctest.Test(t, func(t *testing.T) {
 		controller, fill := admissiontest.WithMemory()
-		a := newAPI(t, admittedBy(t, controller))
+		a := newAPIWith(t, admittedBy(controller))
 		scenario(t, pipePortOf(t, httpapi.ServerConfig{Handler: a.handler, Admission: controller}), fill)
 	})
 }
@@ -148,7 +148,7 @@ func TestOneSocketCanFillANode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const alwaysAdmitted = 257
 		memory := &admission.Memory{LimitBytes: 1, Connections: func() int { return 1 }}
-		a := newAPI(t, admittedBy(t, admission.New(admission.Config{Memory: memory})))
+		a := newAPIWith(t, admittedBy(admission.New(admission.Config{Memory: memory})))
 		p := pipePort(t, a.handler, 0)
 		for range 2 { // the subscriptions of a closed socket no longer count
 			c := p.open("")

@@ -18,6 +18,7 @@ import (
 
 	"tally/httpapi"
 	"tally/identity"
+	"tally/internal/connlimit"
 	"tally/internal/testkit/need"
 	"tally/server"
 )
@@ -97,7 +98,7 @@ func onSharedNode(t *testing.T, configure func(*server.Config), connectionsMax i
 		if err != nil {
 			t.Fatal(err)
 		}
-		port := httpapi.Open(httpapi.ServerConfig{Listener: listener, ConnectionsMax: connectionsMax, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		port := httpapi.Open(httpapi.ServerConfig{Listener: listener, Budget: connlimit.NewBudget(connectionsMax), Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			r.RemoteAddr = r.Header.Get("From")
 			s.handler.ServeHTTP(w, r)
 		})})

@@ -20,6 +20,7 @@ import (
 	"tally/httpapi"
 	"tally/identity"
 	"tally/internal/certs"
+	"tally/internal/connlimit"
 	"tally/internal/testkit/await"
 	"tally/internal/testkit/need"
 	"tally/internal/tlsfiles"
@@ -43,7 +44,7 @@ func onListeners(t *testing.T, connectionsMax int, scenario func(t *testing.T, a
 			if err != nil {
 				t.Fatal(err)
 			}
-			config := httpapi.ServerConfig{Handler: a.handler, Listener: listener, ConnectionsMax: connectionsMax}
+			config := httpapi.ServerConfig{Handler: a.handler, Listener: listener, Budget: connlimit.NewBudget(connectionsMax)}
 			if dir := t.TempDir(); scheme == "https" {
 				if err := certs.Make(dir, []string{"n1"}, []string{"server"}); err != nil {
 					t.Fatal(err)
@@ -192,7 +193,7 @@ func TestStreamsOnSocketsAuthenticateApart(t *testing.T) {
 		answer := sync.OnceFunc(func() { close(provider) })
 		defer answer()
 		waiting.Store(&provider)
-		a.handler.(*httpapi.Handler).KeysChanged()
+		a.service.KeysChanged()
 		await.True(t, "the check has begun", func() bool { return waiting.Load() == nil })
 		second := open()
 		a.do("PUT", "/v1/groups/g/counters/n", `{"value":5}`).ok()

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/httpapi"
 	"tally/identity"
 	"tally/internal/testkit/clustertest"
 	"tally/server"
@@ -250,10 +249,4 @@ func TestWatchOfRankingHasNoDuration(t *testing.T) {
 			t.Error("want the duration of the read, and not that of the watch")
 		}
 	})
-}
-
-func TestRankingsWithoutHub(t *testing.T) {
-	a := newAPI(t, func(c *httpapi.Config) { c.Hub = nil })
-	a.get("/v1/rankings/rooms").ok()
-	a.get("/v1/rankings/rooms?wait=0s").problem(counter.RouteNotFound)
 }

@@ -11,18 +11,12 @@ import (
 // TestRouteWithoutActionIsRefused: a route that does not say who may call it cannot be
 // registered.
 func TestRouteWithoutActionIsRefused(t *testing.T) {
-	h, err := New(Config{Backend: noBackend{}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	h := new(Handler)
 	forgotten := route{name: "forgotten", method: "GET", path: "/v1/forgotten", class: reads, handle: (*call).livez}
 	if err := h.register([]route{forgotten}); err == nil || !strings.Contains(err.Error(), "forgotten") {
 		t.Errorf("got %v", err)
 	}
 }
-
-// noBackend is never called.
-type noBackend struct{ Backend }
 
 // TestRolesAreDescribed compares the role that each route needs with docs/openapi.yaml,
 // so that a wrong action in the route table is found.

@@ -41,10 +41,8 @@ type ServerConfig struct {
 	Listener net.Listener
 	// TLS has the certificate of the node. Nil means HTTP without TLS.
 	TLS *tlsfiles.Keyring
-	// ConnectionsMax limits the open connections. If there are more, the least recently busy
-	// one is closed; see connections. 0 means no limit.
-	ConnectionsMax int
-	// Budget, unless it is nil, replaces ConnectionsMax with a limit that other ports share.
+	// Budget limits the open connections, together with those of other ports. If there are more, the
+	// least recently busy one is closed; see connections. Nil means no limit.
 	Budget *connlimit.Budget
 	// Health, unless it is nil, says whether clients should move to other nodes. Responses then close
 	// their connections, as after AnnounceStop.
@@ -68,7 +66,7 @@ type Server struct {
 
 // Open starts a server. The caller must call Shutdown or Close.
 func Open(config ServerConfig) *Server {
-	open := cmp.Or(config.Budget, connlimit.NewBudget(config.ConnectionsMax)).NewSet("tally_http_connections_evicted_total")
+	open := cmp.Or(config.Budget, connlimit.NewBudget(0)).NewSet("tally_http_connections_evicted_total")
 	s := &Server{listener: nonblock.Listener(config.Listener), connections: connections{open, new(gate)}, tls: config.TLS, done: make(chan struct{})}
 	if config.Admission != nil {
 		s.listener = config.Admission.Listener(s.listener, s.tls != nil, probeStarts...)

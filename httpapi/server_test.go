@@ -20,6 +20,7 @@ import (
 	"tally/counter"
 	"tally/httpapi"
 	"tally/identity"
+	"tally/internal/connlimit"
 	"tally/internal/testkit/pipenet"
 )
 
@@ -236,7 +237,7 @@ func TestNewClientsAreAnsweredWhereIdleOnesFillTheServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	const max = 5
-	server := httpapi.Open(httpapi.ServerConfig{Handler: a.handler, Listener: listener, ConnectionsMax: max})
+	server := httpapi.Open(httpapi.ServerConfig{Handler: a.handler, Listener: listener, Budget: connlimit.NewBudget(max)})
 	defer func() { _ = server.Close() }()
 	arrived, release := make(chan struct{}), make(chan struct{})
 	a.backend.fail = func(context.Context) error {
@@ -295,7 +296,7 @@ func TestUnfinishedRequestsDoNotFillThePort(t *testing.T) {
 		t.Fatal(err)
 	}
 	const max = 5
-	server := httpapi.Open(httpapi.ServerConfig{Handler: a.handler, Listener: listener, ConnectionsMax: max})
+	server := httpapi.Open(httpapi.ServerConfig{Handler: a.handler, Listener: listener, Budget: connlimit.NewBudget(max)})
 	defer func() { _ = server.Close() }()
 	busy := dial(t, server)
 	defer busy.Close()
@@ -339,7 +340,7 @@ func TestOneUserDoesNotFillThePort(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				server := httpapi.Open(httpapi.ServerConfig{Handler: a.handler, Listener: listener, ConnectionsMax: 1})
+				server := httpapi.Open(httpapi.ServerConfig{Handler: a.handler, Listener: listener, Budget: connlimit.NewBudget(1)})
 				defer func() { _ = server.Close() }()
 				connect := func(requests string) net.Conn {
 					conn, err := network.Host("client").Dial(t.Context(), "server:80")
@@ -384,7 +385,7 @@ func TestEvictedScrapesDoNotWait(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		server := httpapi.Open(httpapi.ServerConfig{Handler: a.handler, Listener: listener, ConnectionsMax: 1})
+		server := httpapi.Open(httpapi.ServerConfig{Handler: a.handler, Listener: listener, Budget: connlimit.NewBudget(1)})
 		defer func() { _ = server.Close() }()
 		for range 10 {
 			conn, err := network.Host("client").Dial(t.Context(), "server:80")

@@ -21,6 +21,7 @@ import (
 	"tally/identity"
 	"tally/internal/admission"
 	"tally/internal/testkit/need"
+	"tally/service"
 	"tally/watch"
 )
 
@@ -118,7 +119,7 @@ func TestStrangersTakeNoMemoryForBodies(t *testing.T) {
 // TestWatchersOfAUser opens more watches than one user may have.
 func TestWatchersOfAUser(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newAPI(t, func(config *httpapi.Config) { config.UserWatchersMax = 3 })
+		a := newAPIWith(t, service.Config{UserWatchersMax: 3})
 		const two, one = "/v1/watch?group=a&group=b&wait=10s&cursor=", "/v1/groups/a/watch?after=now&wait=10s"
 		cursor := a.get("/v1/watch?group=a&group=b", identity.UserHeader, "ann").many().Cursor
 		var watches sync.WaitGroup
@@ -144,7 +145,7 @@ func TestWatchersOfAUser(t *testing.T) {
 // leader. The connection is busy meanwhile, so a user could fill the port with refused watches.
 func TestTooManyWatchesDoNotAskTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newAPI(t, func(config *httpapi.Config) { config.UserWatchersMax = 1 })
+		a := newAPIWith(t, service.Config{UserWatchersMax: 1})
 		a.get("/v1/watch?prefix=a&cursor=999", identity.UserHeader, "ann").problem(counter.PositionTooOld)
 		var watches sync.WaitGroup
 		defer watches.Wait()
@@ -162,7 +163,7 @@ func TestTooManyWatchesDoNotAskTheLeader(t *testing.T) {
 // keys count as further groups.
 func TestWatchedKeysTakeLittleMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newAPI(t, func(config *httpapi.Config) { config.UserWatchersMax = 8 })
+		a := newAPIWith(t, service.Config{UserWatchersMax: 8})
 		watch := func(keys int, wait string) reply {
 			target := "/v1/groups/a/watch?after=now&wait=" + wait
 			for i := range keys {
@@ -189,7 +190,7 @@ func TestRefusedWatchesCostLittle(t *testing.T) {
 		return counter.Reading{}
 	}})
 	defer hub.Close()
-	a := newAPI(t, func(config *httpapi.Config) { config.Hub = hub })
+	a := newAPIWith(t, service.Config{Hub: hub})
 	a.backend.fail = func(context.Context) error { return counter.Errorf(counter.RateLimited, "too many reads") }
 	a.get("/v1/watch?group=a&group=b", identity.UserHeader, "ann").problem(counter.RateLimited)
 	hub.Restored(5) // older positions need a reset
@@ -235,7 +236,7 @@ func TestUnreadEventsAreBounded(t *testing.T) {
 				events[i] = counter.Event{Revision: 1, Kind: counter.Increase, Group: "a", Key: name, Hold: name}
 			}
 			hub.Publish(1, events)
-			a := newAPI(t, func(config *httpapi.Config) { config.Hub = hub })
+			a := newAPIWith(t, service.Config{Hub: hub})
 			const target = "/v1/groups/a/watch?after=0"
 			ctx, disconnect := context.WithCancel(t.Context())
 			defer disconnect()
@@ -275,7 +276,7 @@ func TestUnreadRepliesKeepNoEvents(t *testing.T) {
 			}})
 			defer hub.Close()
 			hub.Publish(1, []counter.Event{{Revision: 1, Kind: counter.Set, Group: "a", Key: "x"}})
-			a := newAPI(t, func(config *httpapi.Config) { config.Hub = hub })
+			a := newAPIWith(t, service.Config{Hub: hub})
 			r := httptest.NewRequestWithContext(t.Context(), "GET", "http://127.0.0.1/v1/groups/a/watch?after=0", nil)
 			r.Header.Set("Accept", accept)
 			go a.handler.ServeHTTP(unread{httptest.NewRecorder(), new(atomic.Int64), t.Context().Done()}, r)
@@ -300,7 +301,7 @@ func TestRefusedWatchesSearchNoEvents(t *testing.T) {
 	for revision := uint64(1); revision <= revisions; revision++ {
 		hub.Publish(revision, []counter.Event{{Revision: revision, Group: "a", Key: "x"}, {Revision: revision, Group: "a", Key: "y"}})
 	}
-	a := newAPI(t, func(config *httpapi.Config) { config.Hub = hub })
+	a := newAPIWith(t, service.Config{Hub: hub})
 	a.backend.fail = func(context.Context) error { return counter.Errorf(counter.RateLimited, "too many reads") }
 	allocations := func(query string) float64 {
 		return testing.AllocsPerRun(1, func() {
@@ -339,7 +340,7 @@ func TestWatchesOfAUserTakeTurns(t *testing.T) {
 	}})
 	defer hub.Close()
 	hub.Publish(1, []counter.Event{{Revision: 1, Kind: counter.Set, Group: "a", Key: "x"}, {Revision: 1, Kind: counter.Set, Group: "a", Key: "y"}})
-	a := newAPI(t, func(config *httpapi.Config) { config.Hub = hub })
+	a := newAPIWith(t, service.Config{Hub: hub})
 	var watches sync.WaitGroup
 	for range 20 {
 		watches.Go(func() {

@@ -7,16 +7,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
-	"tally/httpapi"
 	"tally/identity"
 	"tally/internal/cpushare"
 	"tally/service"
 )
 
 // withBusyAudience makes the group watches of users wait for so long for each turn.
-func withBusyAudience(t *testing.T, wait time.Duration) func(*httpapi.Config) {
+func withBusyAudience(t *testing.T, wait time.Duration) service.Config {
 	const pause = 150 * time.Millisecond // after a long turn
 	share := cpushare.New(1, func() bool { return true })
 	var others sync.WaitGroup
@@ -29,12 +26,7 @@ func withBusyAudience(t *testing.T, wait time.Duration) func(*httpapi.Config) {
 		}
 	})
 	synctest.Wait()
-	return func(c *httpapi.Config) {
-		c.Service = service.New(service.Config{
-			Node: c.Backend.(*memory), Hub: c.Hub, AudienceShare: share,
-			RequestTimeout: time.Second, Refuse: service.RefuseGroups(nil), Logger: hclog.NewNullLogger(),
-		})
-	}
+	return service.Config{AudienceShare: share, RequestTimeout: time.Second}
 }
 
 func TestSkippingNeedsAUserAWaitAndABacklog(t *testing.T) {
@@ -57,7 +49,7 @@ func TestSkippingNeedsAUserAWaitAndABacklog(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				a := newAPI(t, withBusyAudience(t, test.wait))
+				a := newAPIWith(t, withBusyAudience(t, test.wait))
 				a.backend.mustIncrease(t, "room", "gifts")
 				for range test.likes {
 					a.backend.mustIncrease(t, "room", "likes")
@@ -76,7 +68,7 @@ func TestSkippingNeedsAUserAWaitAndABacklog(t *testing.T) {
 
 func TestSkipIsFreeOfTheRateLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newAPI(t, withBusyAudience(t, time.Second))
+		a := newAPIWith(t, withBusyAudience(t, time.Second))
 		for range 100 {
 			a.backend.mustIncrease(t, "room", "likes")
 		}
@@ -92,7 +84,7 @@ func TestSkipIsFreeOfTheRateLimit(t *testing.T) {
 
 func TestStreamSkipsLikesAndKeepsGifts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := serveStreams(t, withBusyAudience(t, time.Second))
+		s := serveStreamsOf(t, newAPIWith(t, withBusyAudience(t, time.Second)))
 		events := s.open(t, "/v1/watch?group=gifts&group=room", identity.UserHeader, "ann")
 		_, _ = events.next() // the first resets
 		s.backend.mustIncrease(t, "gifts", "rose")
@@ -110,7 +102,7 @@ func TestStreamSkipsLikesAndKeepsGifts(t *testing.T) {
 // Each turn sends one batch, so a watch can fall behind for good although no single wait is long.
 func TestWaitsAddUpWhileABacklogLasts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := serveStreams(t, withBusyAudience(t, 300*time.Millisecond))
+		s := serveStreamsOf(t, newAPIWith(t, withBusyAudience(t, 300*time.Millisecond)))
 		events := s.open(t, "/v1/groups/room/watch", identity.UserHeader, "ann")
 		_, _ = events.next() // the first reset
 		for range 2000 {
@@ -131,7 +123,7 @@ func TestWaitsAddUpWhileABacklogLasts(t *testing.T) {
 func TestLateWatchesAreReportedWithoutASkip(t *testing.T) {
 	for wait, isLate := range map[time.Duration]bool{time.Second: false, 2 * time.Second: true} {
 		synctest.Test(t, func(t *testing.T) {
-			a := newAPI(t, withBusyAudience(t, wait))
+			a := newAPIWith(t, withBusyAudience(t, wait))
 			a.get("/v1/groups/room/watch", identity.UserHeader, "ann").ok()
 			if never := strings.Contains(a.get("/metrics").body, "\ntally_http_watch_last_late_time_seconds 0\n"); never == isLate {
 				t.Errorf("after a wait of %v, late is %v", wait, !never)

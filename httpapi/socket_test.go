@@ -221,7 +221,7 @@ func TestSocketEndsWhenItsTokenIsNoLongerAccepted(t *testing.T) {
 			}
 			close(removed)
 			began := time.Now()
-			a.handler.(*httpapi.Handler).KeysChanged()
+			a.service.KeysChanged()
 			c.wantError(0, counter.Unauthenticated)
 			if time.Since(began) > within {
 				t.Errorf("%q ended after %v", subscribe, time.Since(began))

@@ -14,6 +14,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
+	"tally/internal/connlimit"
 )
 
 // The tests of sockets use coder/websocket, which shares no code with the node's library.
@@ -53,7 +54,7 @@ type port struct {
 
 // pipePort serves a handler in memory.
 func pipePort(t testing.TB, handler http.Handler, connectionsMax int) port {
-	return pipePortOf(t, httpapi.ServerConfig{Handler: handler, ConnectionsMax: connectionsMax})
+	return pipePortOf(t, httpapi.ServerConfig{Handler: handler, Budget: connlimit.NewBudget(connectionsMax)})
 }
 
 func pipePortOf(t testing.TB, config httpapi.ServerConfig) port {

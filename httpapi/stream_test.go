@@ -31,7 +31,12 @@ type streams struct {
 
 func serveStreams(t *testing.T, adjust ...func(*httpapi.Config)) *streams {
 	t.Helper()
-	s := &streams{api: newAPI(t, adjust...), network: pipenet.New()}
+	return serveStreamsOf(t, newAPI(t, adjust...))
+}
+
+func serveStreamsOf(t *testing.T, a *api) *streams {
+	t.Helper()
+	s := &streams{api: a, network: pipenet.New()}
 	listener, err := s.network.Host("server").Listen("server:80")
 	if err != nil {
 		t.Fatal(err)

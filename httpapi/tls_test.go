@@ -18,6 +18,7 @@ import (
 
 	"tally/httpapi"
 	"tally/internal/certs"
+	"tally/internal/connlimit"
 	"tally/internal/testkit/pipenet"
 	"tally/internal/tlsfiles"
 )
@@ -46,7 +47,7 @@ func openTLSServer(t *testing.T, connectionsMax int) *tlsServer {
 	}
 	server := httpapi.Open(httpapi.ServerConfig{
 		Handler: newAPI(t).handler, Listener: &deafListener{Listener: listener, deaf: &s.deaf},
-		TLS: keyring, ConnectionsMax: connectionsMax, Logger: logger,
+		TLS: keyring, Budget: connlimit.NewBudget(connectionsMax), Logger: logger,
 	})
 	t.Cleanup(func() {
 		if err := server.Close(); err != nil {

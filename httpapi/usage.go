@@ -15,10 +15,6 @@ import (
 // readUsage measures the memory of the next groups. The client repeats the request with the cursor of
 // the reply until there are no more.
 func (c *call) readUsage() *counter.Error {
-	node := c.handler.config.Inspector
-	if node == nil {
-		return counter.Errorf(counter.RouteNotFound, "this server cannot measure its groups")
-	}
 	after, err := c.pageBefore(isGroup)
 	if err != nil {
 		return err
@@ -28,7 +24,7 @@ func (c *call) readUsage() *counter.Error {
 		Depth: cmp.Or(c.query.depth, 1), Limit: cmp.Or(c.query.limit, inspect.DefaultParts), After: after,
 	}
 	page, err := service.Administer(c.r.Context(), c.handler.service, &c.caller, c.route.action, func(ctx context.Context) (inspect.UsagePage, error) {
-		return node.Usage(ctx, q)
+		return c.handler.config.Inspector.Usage(ctx, q)
 	})
 	if err != nil {
 		return err

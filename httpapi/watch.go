@@ -61,7 +61,3 @@ func EncodeEvents(events []counter.Event) []byte {
 	var scratch [512]byte // encode here and copy, so the hub retains no spare capacity
 	return bytes.Clone(watching.AppendEvents(scratch[:0], events, false))
 }
-
-// KeysChanged makes open watches authenticate again. Call it after the keys behind Config.Authenticate
-// have changed.
-func (h *Handler) KeysChanged() { h.service.KeysChanged() }

@@ -230,13 +230,6 @@ func TestTooManyWatchers(t *testing.T) {
 	})
 }
 
-// TestNoHubNoWatch: without a hub there are no routes to watch.
-func TestNoHubNoWatch(t *testing.T) {
-	a := newAPI(t, func(c *httpapi.Config) { c.Hub = nil })
-	a.get("/v1/watch?group=a").problem(counter.RouteNotFound)
-	a.get("/v1/groups/g/watch").problem(counter.RouteNotFound)
-}
-
 func TestWatchHeadAndOptions(t *testing.T) {
 	a := newAPI(t, func(c *httpapi.Config) { c.CORSOrigins = []string{"https://example.org"} })
 	for _, target := range []string{"/v1/groups/g/watch?after=now", "/v1/groups/g/watch", "/v1/watch?group=a"} {

@@ -16,6 +16,7 @@ import (
 
 	"tally/counter"
 	"tally/identity"
+	"tally/internal/connlimit"
 	"tally/internal/testkit/need"
 	"tally/redisapi"
 )
@@ -337,7 +338,7 @@ func TestStrangersSendShortCommands(t *testing.T) {
 func TestIdleConnectionsMakeRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		listener := make(pipes)
-		start(t, newMemory(), listener.use, func(c *redisapi.Config) { c.ConnectionsMax = 2 })
+		start(t, newMemory(), listener.use, func(c *redisapi.Config) { c.Budget = connlimit.NewBudget(2) })
 		first, second := listener.dial(t), listener.dial(t)
 		for _, c := range []*client{first, second, first} {
 			c.expect("PING", "PONG")
@@ -355,7 +356,7 @@ func TestNewConnectionsDoNotReplaceEachOther(t *testing.T) {
 		listener := make(pipes)
 		start(t, newMemory(), func(c *redisapi.Config) {
 			_ = c.Listener.Close()
-			c.Listener, c.ConnectionsMax = listener, 2
+			c.Listener, c.Budget = listener, connlimit.NewBudget(2)
 		})
 		connect := func() *client {
 			time.Sleep(time.Second)
@@ -377,7 +378,7 @@ func TestNewConnectionsDoNotReplaceEachOther(t *testing.T) {
 // After a refused token, the server waits for the client to close the connection.
 func TestConnectionsThatLostTheirTokenMakeRoom(t *testing.T) {
 	addr, _ := start(t, newMemory(), func(c *redisapi.Config) {
-		c.ConnectionsMax = 1
+		c.Budget = connlimit.NewBudget(1)
 		c.Authenticate = func(token string) (identity.Principal, error) {
 			if token != "good" {
 				return identity.Principal{}, counter.Errorf(counter.Unauthenticated, "get a new token")
@@ -398,7 +399,7 @@ func TestConnectionsThatLostTheirTokenMakeRoom(t *testing.T) {
 
 func TestStrangersDoNotReplaceClients(t *testing.T) {
 	addr, _ := start(t, newMemory(), func(c *redisapi.Config) {
-		c.ConnectionsMax = 2
+		c.Budget = connlimit.NewBudget(2)
 		c.Authenticate = func(string) (identity.Principal, error) { return identity.Principal{}, nil }
 	})
 	c := dial(t, addr)
@@ -525,7 +526,7 @@ func TestClientsThatDoNotReadMakeRoom(t *testing.T) {
 		listener := make(pipes)
 		start(t, newMemory(), func(c *redisapi.Config) {
 			_ = c.Listener.Close()
-			c.Listener, c.ConnectionsMax = listener, 2
+			c.Listener, c.Budget = listener, connlimit.NewBudget(2)
 		})
 		var last *client
 		for range 3 {
@@ -550,7 +551,7 @@ func TestRefusedClientsMakeRoom(t *testing.T) {
 		listener := make(pipes)
 		start(t, backend, func(c *redisapi.Config) {
 			_ = c.Listener.Close()
-			c.Listener, c.ConnectionsMax = listener, 1
+			c.Listener, c.Budget = listener, connlimit.NewBudget(1)
 		})
 		var last *client
 		for _, command := range []string{"INCR a", "PING"} {

@@ -41,7 +41,7 @@ func (s *Service) Query(ctx context.Context, c *Caller, parts []query.Part, stal
 		}
 		*r, reply.Results = reply.Results[0], reply.Results[1:]
 		if r.Page.Ranking.Name != "" { // it can be replaced at any time, so it is checked after the read
-			if err := CheckRanking(c, &r.Page.Ranking); err != nil {
+			if err := c.CheckRanking(&r.Page.Ranking); err != nil {
 				*r = query.Result{Err: err}
 			}
 		}
