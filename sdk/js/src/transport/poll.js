@@ -20,8 +20,7 @@ export class LongPolls {
     // Polls that began together should not end together.
     const spreadMs = waitMs - Math.floor((Math.random() * waitMs) / 16)
     const path = `${request.path}${version === undefined ? '' : `&version=${encodeURIComponent(version)}`}&wait=${spreadMs}ms`
-    // Nodes up to version 0.15 may wait a sixteenth longer.
-    const timeoutMs = Math.min(waitMs + waitMs / 16 + attemptMs, TIMEOUT_MAX_MS)
+    const timeoutMs = Math.min(waitMs + attemptMs, TIMEOUT_MAX_MS)
     try {
       const headers = { ...identity.headers, ...request.headers }
       const reply = await send(endpoint, { ...request, path }, headers, { signal, remainingMs: Infinity }, timeoutMs)
