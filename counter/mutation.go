@@ -305,7 +305,7 @@ func (o *Operation) checkSigns() *Error {
 	}
 	for _, c := range o.Counters {
 		if c.Value < 0 {
-			return Errorf(InvalidRequest, "the amount %d for %s is negative, so %q does not limit it; nothing was changed; if negative amounts are intended, also send %q",
+			return Errorf(InvalidRequest, "the amount %d for %s is negative, so %q does not limit it; nothing was changed; send a positive amount, or if negative amounts are intended, also send %q",
 				c.Value, quote(c.Key), has, lacks).WithParam(lacks)
 		}
 	}

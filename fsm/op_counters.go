@@ -316,7 +316,7 @@ func (r *refusal) explainCounter(o *counter.Operation) *counter.Error {
 		if r.found == 0 {
 			return counter.Errorf(r.code, "the counter %s has contributions, which a set to 0 would leave in place; nothing was changed; to reset the counter, delete it and set it in one batch", key)
 		}
-		return counter.Errorf(r.code, "the counter %s has open holds, whose release or expiry would change the new value; nothing was changed; increase or decrease it instead, or end its holds by deleting it and setting it in one batch", key)
+		return counter.Errorf(r.code, "the counter %s has open holds, whose release or expiry would change the new value; nothing was changed; increase or decrease it by the difference instead", key)
 	case counter.TooManyCounters:
 		return counter.Errorf(r.code, "the group has %d counters, which is the limit, and %s is not one of them; nothing was changed; delete a counter or use another group", counter.GroupCountersMax, key)
 	}

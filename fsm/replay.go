@@ -256,7 +256,7 @@ func (r *reader) counterCount() int {
 // reused returns the refusal for a key that belongs to another request.
 func reused(timeMs int64) *counter.Error {
 	return keyRefusal(counter.IdempotencyKeyReused, timeMs,
-		"the idempotency key belongs to an earlier, different request; nothing was changed; use a new key for each request, and repeat requests unchanged")
+		"the idempotency key belongs to an earlier, different request; nothing was changed; if this is a retry, send it unchanged and to the same route as the first attempt; otherwise use a new key")
 }
 
 // expired returns the refusal for a key that may have been evicted.

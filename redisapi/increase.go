@@ -36,7 +36,7 @@ func increx(c change, a []string) (change, error) {
 	case o.lower > o.upper:
 		err = errors.New("LBOUND can't be greater than UBOUND")
 	case !hasBoundForSign(&o):
-		err = errors.New("BYINT is negative, so UBOUND does not limit it; nothing was changed; if negative amounts are intended, also send LBOUND")
+		err = errors.New("BYINT is negative, so UBOUND does not limit it; nothing was changed; send a positive amount, or if negative amounts are intended, also send LBOUND")
 	}
 	c.operations = operationOn(counter.Increase, a[0], o.by)
 	operation := &c.operations[0]
