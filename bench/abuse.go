@@ -13,7 +13,7 @@ import (
 	"tally/bench/internal/rig"
 	"tally/bench/internal/turns"
 	"tally/counter"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 const (

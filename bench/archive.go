@@ -14,7 +14,7 @@ import (
 	"tally/bench/internal/rig"
 	"tally/bench/internal/turns"
 	"tally/internal/launch"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 	"tally/internal/testkit/s3test"
 )
 

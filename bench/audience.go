@@ -13,7 +13,7 @@ import (
 	"tally/bench/internal/proc"
 	"tally/bench/internal/turns"
 	"tally/internal/launch"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 // A show is one turn of the benchmark "audience": viewers on one node, and likes at a fixed rate.

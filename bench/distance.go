@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"tally/bench/internal/turns"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 // distanceConnections is enough that a call does not wait for a connection at the default rate.

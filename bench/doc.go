@@ -14,7 +14,7 @@
 // Where to look: each measurement has a file with its name. tally.go, etcd.go and redis.go define
 // each system's requests, and connection.go sends them. board.go fills nodes with a leaderboard.
 // stream.go reads all subscriptions, which door.go, socket.go and poll.go open.
-// Package tally/internal/load generates the load and records latencies, as for "tally bench".
+// Package tally/internal/launch/load generates the load and records latencies, as for "tally bench".
 //
 // The module bench/clients shares the packages in bench/internal: rig builds and starts systems and
 // slows them down, turns compares them, and proc reads what they use. Packages surge, offer and

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"tally/bench/internal/turns"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 const (

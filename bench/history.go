@@ -19,7 +19,7 @@ import (
 	"tally/bench/internal/turns"
 	"tally/counter"
 	"tally/internal/launch"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 const (

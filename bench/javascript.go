@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"tally/bench/internal/turns"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 const javascriptCallers = 512

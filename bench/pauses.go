@@ -15,7 +15,7 @@ import (
 	"tally/client"
 	"tally/counter"
 	"tally/internal/launch"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 // situation is something large that happens to a node of its own. measure prints its results.

@@ -7,7 +7,7 @@ import (
 	"os/exec"
 
 	"tally/bench/internal/turns"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 // work is a workload. It yields one table, comparing all systems that support its request type.

@@ -9,7 +9,7 @@ import (
 
 	"tally/bench/internal/turns"
 	"tally/counter"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 const tenants = 10_000

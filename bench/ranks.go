@@ -8,7 +8,7 @@ import (
 
 	"tally/bench/internal/turns"
 	"tally/internal/launch"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 // rankWork is a table that compares requests to a board. The first one is the reference.

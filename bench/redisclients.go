@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"tally/bench/internal/turns"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 // redisWork is a load of redis-benchmark. It yields one table.

@@ -13,7 +13,7 @@ import (
 	"tally/bench/internal/offer"
 	"tally/bench/internal/rig"
 	"tally/bench/internal/surge"
-	"tally/identity"
+	"tally/internal/access/identity"
 )
 
 func roomCommand() *cobra.Command {

@@ -13,7 +13,7 @@ import (
 	"tally/bench/internal/offer"
 	"tally/bench/internal/surge"
 	"tally/client"
-	"tally/identity"
+	"tally/internal/access/identity"
 	"tally/internal/testkit/need"
 	tallyserver "tally/server"
 	"tally/server/servertest"

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"tally/bench/internal/turns"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 const scriptConnections = 64

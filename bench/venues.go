@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"tally/bench/internal/rig"
-	"tally/identity"
-	"tally/internal/certs"
+	"tally/internal/access/identity"
 	"tally/internal/launch"
+	"tally/internal/system/certs"
 )
 
 // The systems of the benchmark "audience".

@@ -9,7 +9,7 @@ import (
 
 	"tally/bench/internal/turns"
 	"tally/internal/launch"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"tally/bench/internal/rig"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 // timeDigits is the length of a Unix time in nanoseconds, until the year 2286.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"tally/counter"
-	"tally/internal/opjson"
+	"tally/internal/encoding/opjson"
 )
 
 // sorted returns the counters sorted by key. Retries must be identical requests, and maps have no

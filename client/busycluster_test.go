@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/internal/admission"
+	"tally/internal/overload/admission"
 )
 
 // busyCluster makes changes one after the other in virtual time, even for callers who have left.

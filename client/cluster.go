@@ -6,7 +6,7 @@ import (
 	"net/url"
 
 	"tally/counter"
-	"tally/internal/opjson"
+	"tally/internal/encoding/opjson"
 )
 
 // Cluster returns the status of the cluster and its members, as one node sees them.

@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"tally/counter"
-	"tally/internal/inspect"
+	"tally/internal/monitoring/inspect"
 )
 
 // Overview returns the resources and the traffic of the nodes. It needs the role admin.

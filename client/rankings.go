@@ -15,7 +15,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"tally/counter"
-	"tally/internal/opjson"
+	"tally/internal/encoding/opjson"
 )
 
 // DeclareRanking declares a ranking of groups, or replaces the one with this name. Each node then

@@ -19,7 +19,7 @@ import (
 
 	"tally/client"
 	"tally/counter"
-	"tally/identity"
+	"tally/internal/access/identity"
 	"tally/internal/testkit/clustertest"
 	"tally/server"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/internal/opjson"
+	"tally/internal/encoding/opjson"
 )
 
 // Watch yields every change of a group's counters exactly once and in order. If the connection

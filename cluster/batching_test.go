@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"tally/counter"
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
-	"tally/storage"
 )
 
 // slowLog delays every write to the leader's log. It returns a function that counts the

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
 	"tally/internal/testkit/need"
 	"tally/server"
-	"tally/storage"
 )
 
 func TestInitialMembersWaitForEachOther(t *testing.T) {

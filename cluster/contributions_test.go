@@ -12,9 +12,9 @@ import (
 	"tally/cluster"
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/server"
-	"tally/storage"
 )
 
 const (

@@ -13,11 +13,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/metrictest"
 	"tally/internal/testkit/need"
 	"tally/server"
-	"tally/storage"
 )
 
 // scrubbed is enough time for a small node to check its data and to repair it.

@@ -14,10 +14,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/fsm"
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/need"
 	"tally/server"
-	"tally/storage"
 )
 
 // onFiles makes nodes keep their data in directories below dir.

@@ -12,11 +12,11 @@ import (
 	"tally/cluster"
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/replication/peer"
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
-	"tally/peer"
 	"tally/server"
-	"tally/storage"
 )
 
 func TestIsolatedFollowerNamesWhomToStart(t *testing.T) {

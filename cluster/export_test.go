@@ -10,7 +10,7 @@ import (
 	"tally/cluster/internal/message"
 	"tally/counter"
 	"tally/fsm"
-	"tally/peer"
+	"tally/internal/replication/peer"
 )
 
 // Raft is the library's node, for tests that show what it would do by itself.

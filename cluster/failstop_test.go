@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
 	"tally/server"
-	"tally/storage"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 
 	"tally/cluster/internal/message"
 	"tally/cluster/internal/raftnode"
-	"tally/peer"
+	"tally/internal/replication/peer"
 )
 
 // OtherMembers returns the IDs of the other members. known is false if this node is not a member,

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
 	"tally/server"
-	"tally/storage"
 )
 
 // An acknowledged change is on n1 and n3 only. n3 loses its disk and n1 its power. Now n2

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
 	"tally/server"
-	"tally/storage"
 )
 
 // interruptJoin returns a stopped node that is a member of the cluster, but has no log yet. If

@@ -10,11 +10,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"tally/internal/replication/peer"
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
-	"tally/peer"
 	"tally/server"
-	"tally/storage"
 )
 
 // stallingNetwork holds back the first request that contains marker, as if its packets were lost

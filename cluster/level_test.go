@@ -11,11 +11,11 @@ import (
 	"tally/cluster/internal/message"
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/replication/peer"
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/need"
-	"tally/peer"
 	"tally/server"
-	"tally/storage"
 )
 
 // runBuild restarts a node with a build that knows this highest level.

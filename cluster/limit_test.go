@@ -10,10 +10,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/counter"
+	"tally/internal/overload/ratelimit"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/metrictest"
 	"tally/internal/testkit/need"
-	"tally/ratelimit"
 	"tally/server"
 )
 

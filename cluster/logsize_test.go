@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
 	"tally/internal/testkit/need"
 	"tally/server"
-	"tally/storage"
 )
 
 // Large entries are deleted after a snapshot, long before their number reaches TrailingLogs. Small

@@ -15,12 +15,12 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/counter"
-	"tally/internal/certs"
+	"tally/internal/replication/storage"
+	"tally/internal/system/certs"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
 	"tally/internal/testkit/need"
 	"tally/server"
-	"tally/storage"
 )
 
 func TestJoinedNodeBecomesAVoter(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"tally/cluster/internal/status"
 	"tally/cluster/internal/writes"
 	"tally/counter"
-	"tally/internal/metric"
+	"tally/internal/monitoring/metric"
 )
 
 // metrics are the metrics of one node. docs/reference/metrics.md lists them.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"tally/internal/replication/peer"
 	"tally/internal/testkit/clustertest"
-	"tally/peer"
 	"tally/server"
 )
 

@@ -12,7 +12,7 @@ import (
 	"tally/cluster/internal/olddata"
 	"tally/counter"
 	"tally/fsm"
-	"tally/storage"
+	"tally/internal/replication/storage"
 )
 
 // A new cluster can begin with the state of an earlier one. The state comes from a backup, or from

@@ -13,10 +13,10 @@ import (
 	"tally/cluster"
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/need"
 	"tally/server"
-	"tally/storage"
 )
 
 // Two of three members are lost, and the third becomes a new cluster with all acknowledged changes.

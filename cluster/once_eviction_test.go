@@ -12,8 +12,8 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
-	"tally/storage"
 )
 
 // These tests need the test build. It remembers so few requests that the table overflows

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"tally/counter"
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
 	"tally/server"
-	"tally/storage"
 )
 
 // newKey makes a UUIDv7 with the given time.

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"tally/internal/replication/peer"
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
 	"tally/internal/testkit/need"
-	"tally/peer"
-	"tally/storage"
 )
 
 // noticed is long enough for a node to tell the others how far its data has come, and for

@@ -8,7 +8,7 @@ import (
 	"tally/cluster/internal/message"
 	"tally/cluster/internal/status"
 	"tally/counter"
-	"tally/peer"
+	"tally/internal/replication/peer"
 )
 
 // Overview asks every member for its report, and returns all of an overview except its activity. It

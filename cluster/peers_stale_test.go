@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"tally/peer"
+	"tally/internal/replication/peer"
 	"tally/server"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
-	"tally/internal/certs"
+	"tally/internal/system/certs"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/need"
 	"tally/server"

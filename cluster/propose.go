@@ -9,8 +9,8 @@ import (
 	"tally/cluster/internal/writes"
 	"tally/counter"
 	"tally/fsm"
-	"tally/internal/hangup"
-	"tally/peer"
+	"tally/internal/replication/peer"
+	"tally/internal/system/hangup"
 )
 
 // Propose puts the mutation into the log and returns the result of the state machine. A

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"tally/counter"
-	"tally/internal/inspect"
-	"tally/internal/quota"
+	"tally/internal/monitoring/inspect"
+	"tally/internal/state/quota"
 )
 
 // loggedQuotasMax is how many quotas a log line lists. Log collectors cut very long lines.

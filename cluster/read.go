@@ -6,8 +6,8 @@ import (
 	"io"
 
 	"tally/counter"
-	"tally/internal/admission"
-	"tally/internal/query"
+	"tally/internal/overload/admission"
+	"tally/internal/state/query"
 )
 
 // Read returns counters of a group, or all of them if keys is nil. Unless stale is set,

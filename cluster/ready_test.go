@@ -8,9 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/fsm"
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
-	"tally/storage"
 )
 
 // wantReady checks what load balancers see.

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"tally/counter"
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
 	"tally/internal/testkit/need"
 	"tally/server"
-	"tally/storage"
 )
 
 // layouts are the ways in which three nodes can name each other. Each changes the settings of a running

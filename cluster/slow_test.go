@@ -13,12 +13,12 @@ import (
 
 	"tally/cluster"
 	"tally/counter"
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
 	"tally/internal/testkit/need"
 	"tally/internal/testkit/pipenet"
 	"tally/server"
-	"tally/storage"
 )
 
 // The leader's large packets are lost, as with a wrong MTU. Its heartbeats arrive, but one large

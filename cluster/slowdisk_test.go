@@ -12,10 +12,10 @@ import (
 
 	"tally/cluster"
 	"tally/counter"
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/need"
 	"tally/server"
-	"tally/storage"
 )
 
 // slowestSync is the sync time up to which the default settings must work.

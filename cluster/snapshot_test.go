@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
 	"tally/internal/testkit/need"
 	"tally/server"
-	"tally/storage"
 )
 
 // hangs makes a call block until the disk is repaired.

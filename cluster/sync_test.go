@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
-	"tally/storage"
 )
 
 func lastEntry(n *clustertest.Node) uint64 {

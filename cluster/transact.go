@@ -6,7 +6,7 @@ import (
 	"tally/cluster/internal/writes"
 	"tally/counter"
 	"tally/fsm"
-	"tally/internal/draft"
+	"tally/internal/state/draft"
 )
 
 // Interpret sets the interpreter for the transactions that this node runs as leader. Until then it

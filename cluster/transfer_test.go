@@ -14,12 +14,12 @@ import (
 	"time"
 
 	"tally/counter"
+	"tally/internal/replication/peer"
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
 	"tally/internal/testkit/pipenet"
-	"tally/peer"
 	"tally/server"
-	"tally/storage"
 )
 
 // A leader that refuses every change because of a transfer that ended long ago

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/internal/certs"
-	"tally/internal/health"
+	"tally/internal/monitoring/health"
+	"tally/internal/system/certs"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/need"
 	"tally/server"

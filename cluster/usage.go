@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"tally/counter"
-	"tally/internal/inspect"
+	"tally/internal/monitoring/inspect"
 )
 
 // Usage returns fsm.Machine.Usage of this node. The read is

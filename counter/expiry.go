@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"tally/internal/timetext"
+	"tally/internal/encoding/timetext"
 )
 
 // Expiry sets the expiry time of the counters in an operation. The zero value leaves their expiry

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"tally/identity"
+	"tally/internal/access/identity"
 	"tally/internal/launch"
 	"tally/internal/testkit/await"
 	"tally/internal/testkit/need"

@@ -17,9 +17,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"tally/internal/certs"
 	"tally/internal/launch"
-	"tally/internal/readyz"
+	"tally/internal/launch/readyz"
+	"tally/internal/system/certs"
 	"tally/internal/testkit/await"
 	"tally/internal/testkit/need"
 )

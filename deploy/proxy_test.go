@@ -12,7 +12,7 @@ import (
 	"tally/client"
 	"tally/counter"
 	"tally/internal/launch"
-	"tally/internal/readyz"
+	"tally/internal/launch/readyz"
 	"tally/internal/testkit/need"
 )
 

@@ -21,9 +21,9 @@ import (
 
 	"github.com/coder/websocket"
 
-	"tally/identity"
+	"tally/internal/access/identity"
 	"tally/internal/launch"
-	"tally/internal/readyz"
+	"tally/internal/launch/readyz"
 	"tally/internal/testkit/need"
 )
 

@@ -60,14 +60,14 @@ func TestComparedTextsStay(t *testing.T) {
 		{"the Redis port", "counter/limits.go", `^the key is empty`},
 		{"all clients", "httpapi/onecluster.go", `^; restored$`},
 		{"all clients", "httpapi/onecluster.go", `^ from $`},
-		{"HAProxy and internal/readyz", "cluster/internal/status/assess.go", `^disk_speed$`},
+		{"HAProxy and internal/launch/readyz", "cluster/internal/status/assess.go", `^disk_speed$`},
 		{"tally watch", "client/changes.go", `may still have the changes`},
 		{"tally watch", "client/changes.go", continuation},
-		{"tally watch", "internal/history/read.go", continuation},
-		{"tally watch", "internal/history/recover.go", continuation},
-		{"tally watch", "service/position.go", continuation},
-		{"tally import", "identity/restriction.go", `^this needs the permission %s`},
-		{"tally status, which cuts off the advice", "identity/keyring.go", `^the token is not signed with an accepted key [^;]*; get`},
+		{"tally watch", "internal/events/history/read.go", continuation},
+		{"tally watch", "internal/events/history/recover.go", continuation},
+		{"tally watch", "internal/access/service/position.go", continuation},
+		{"tally import", "internal/access/identity/restriction.go", `^this needs the permission %s`},
+		{"tally status, which cuts off the advice", "internal/access/identity/keyring.go", `^the token is not signed with an accepted key [^;]*; get`},
 	} {
 		source, err := os.ReadFile("../" + c.writer)
 		if err != nil {

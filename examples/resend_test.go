@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"tally/internal/certs"
 	"tally/internal/launch"
+	"tally/internal/system/certs"
 	"tally/internal/testkit/await"
 	"tally/internal/testkit/need"
 	"tally/internal/testkit/recipetest"

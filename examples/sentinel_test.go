@@ -19,9 +19,9 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"tally/client"
-	"tally/identity"
-	"tally/internal/certs"
+	"tally/internal/access/identity"
 	"tally/internal/launch"
+	"tally/internal/system/certs"
 	"tally/internal/testkit/await"
 	"tally/internal/testkit/recipetest"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/counter"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 // CommandType is the type of a command. The numbers are on disk and on the wire: never

@@ -3,7 +3,7 @@ package fsm
 import (
 	"tally/counter"
 	"tally/fsm/internal/sorted"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 // From sharesLevel on, the ID of a confirmed hold starts no new hold until the old deadline. Otherwise

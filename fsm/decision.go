@@ -5,7 +5,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm/internal/groups"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 // DecisionLevel is the lowest level with decisions, the options Inherit and Whole, and escaped IDs.

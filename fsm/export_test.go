@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 
 	"tally/counter"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 // Limits are the limits of the idempotency table in a test. Its time limits are the same as in

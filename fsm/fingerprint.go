@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 
 	"tally/counter"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 // digest is the first 128 bits of a SHA-256.

@@ -6,7 +6,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm/internal/sorted"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 // onceLevel is the lowest level with the operation Once, and with IDs in snapshots.

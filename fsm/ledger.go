@@ -8,8 +8,8 @@ import (
 	"tally/counter"
 	"tally/fsm/internal/groups"
 	"tally/fsm/internal/sorted"
-	"tally/internal/arithmetic"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
+	"tally/internal/state/arithmetic"
 )
 
 // sharesLevel is the lowest level at which a hold has one deadline, a confirmed hold cannot start again,

@@ -6,8 +6,8 @@ import (
 
 	"tally/counter"
 	"tally/fsm/internal/sorted"
-	"tally/internal/quota"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
+	"tally/internal/state/quota"
 )
 
 // A quota charges for each key in a ledger's maps what the map stores: the bytes in which the key

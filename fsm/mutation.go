@@ -5,7 +5,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm/internal/groups"
-	"tally/internal/arithmetic"
+	"tally/internal/state/arithmetic"
 )
 
 // scratch is memory that mutations reuse.

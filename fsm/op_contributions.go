@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"tally/counter"
-	"tally/internal/arithmetic"
+	"tally/internal/state/arithmetic"
 )
 
 // A contribution is what one user has added to a counter. Contributions are the shares in

@@ -8,7 +8,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm/internal/groups"
-	"tally/internal/arithmetic"
+	"tally/internal/state/arithmetic"
 )
 
 // Set, Increase, Decrease and Delete: how they are applied, stored for retries, and refused.

@@ -9,7 +9,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm/internal/groups"
-	"tally/internal/arithmetic"
+	"tally/internal/state/arithmetic"
 )
 
 // Holds are changes of counters that are undone at a deadline, unless they are renewed or confirmed

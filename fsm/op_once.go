@@ -4,7 +4,7 @@ import (
 	"strconv"
 
 	"tally/counter"
-	"tally/internal/arithmetic"
+	"tally/internal/state/arithmetic"
 )
 
 // Once guards its whole mutation, wherever it stands in it. The IDs are looked up before the first

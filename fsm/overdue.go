@@ -7,7 +7,7 @@ import (
 	"tally/counter"
 	"tally/fsm/internal/groups"
 	"tally/fsm/internal/sorted"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 // A share is overdue from its deadline until it is undone. From overdueLevel on, a mutation first

@@ -5,7 +5,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm/internal/groups"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 // preparedMax is the most entries for one call of prepare.

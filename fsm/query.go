@@ -6,7 +6,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm/internal/groups"
-	"tally/internal/query"
+	"tally/internal/state/query"
 )
 
 // Query reads all parts at one revision. They must be valid, and within the limits of package query.

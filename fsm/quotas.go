@@ -6,7 +6,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm/internal/groups"
-	"tally/internal/quota"
+	"tally/internal/state/quota"
 )
 
 // SetQuotas makes the machine add up the charges of each prefix that the rules match. It is for the

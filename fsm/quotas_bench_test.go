@@ -7,7 +7,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
-	"tally/internal/quota"
+	"tally/internal/state/quota"
 )
 
 // BenchmarkQuotaMemory reports the heap memory that quotas add to a million groups, for

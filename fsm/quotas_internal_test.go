@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"tally/counter"
-	"tally/internal/quota"
+	"tally/internal/state/quota"
 	"tally/internal/testkit/need"
 )
 

@@ -7,7 +7,7 @@ import (
 	"tally/counter"
 	"tally/fsm/internal/groups"
 	"tally/fsm/internal/sorted"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 // The reads of holds and contributions.

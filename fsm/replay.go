@@ -7,8 +7,8 @@ import (
 
 	"tally/counter"
 	"tally/fsm/internal/groups"
-	"tally/internal/arithmetic"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
+	"tally/internal/state/arithmetic"
 )
 
 // The idempotency table stores only the parts of a result that the request does not contain. A

@@ -7,7 +7,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
-	"tally/internal/query"
+	"tally/internal/state/query"
 )
 
 func require(group string, counters ...counter.Counter) counter.Operation {

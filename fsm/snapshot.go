@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 const snapshotMagic = "TALLYFSM"

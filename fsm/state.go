@@ -8,7 +8,7 @@ import (
 	"tally/counter"
 	"tally/fsm/internal/groups"
 	"tally/fsm/internal/sorted"
-	"tally/internal/quota"
+	"tally/internal/state/quota"
 )
 
 // state is a pure function of the applied commands. It is guarded by Machine.mu.

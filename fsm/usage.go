@@ -8,8 +8,8 @@ import (
 
 	"tally/fsm/internal/groups"
 	"tally/fsm/internal/sorted"
-	"tally/internal/inspect"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
+	"tally/internal/monitoring/inspect"
 )
 
 // One call of Usage measures up to usageStepsMax times usageStepGroups groups. It releases the lock

@@ -11,7 +11,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
-	"tally/internal/inspect"
+	"tally/internal/monitoring/inspect"
 )
 
 // usageOf joins all pages of a query.

@@ -3,7 +3,7 @@ package fsm
 import (
 	"hash/crc32"
 
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 // castagnoli is CRC-32C (RFC 3720, appendix B.4), which has hardware support.

@@ -15,11 +15,11 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
-	"tally/identity"
-	"tally/internal/admission"
+	"tally/internal/access/identity"
+	"tally/internal/access/service"
+	"tally/internal/overload/admission"
 	"tally/internal/testkit/admissiontest"
 	"tally/internal/testkit/metrictest"
-	"tally/service"
 )
 
 func admittedBy(controller *admission.Controller) service.Config {

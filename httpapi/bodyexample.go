@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"tally/counter"
-	"tally/internal/hint"
+	"tally/internal/encoding/hint"
 )
 
 // correctedBytesMax is the size of the largest body that an error repeats in its right form.

@@ -6,9 +6,9 @@ import (
 
 	"tally/counter"
 	"tally/httpapi/internal/encode"
-	"tally/internal/opjson"
-	"tally/internal/traffic"
-	"tally/service"
+	"tally/internal/access/service"
+	"tally/internal/encoding/opjson"
+	"tally/internal/monitoring/traffic"
 )
 
 // bulk applies many independent changes. Its status is 200 whatever became of them.

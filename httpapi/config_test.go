@@ -9,8 +9,8 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
-	"tally/identity"
-	"tally/service"
+	"tally/internal/access/identity"
+	"tally/internal/access/service"
 )
 
 func TestBadConfigurationIsRefused(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi/internal/encode"
-	"tally/internal/opjson"
+	"tally/internal/encoding/opjson"
 )
 
 // The routes for what each user has given to a counter. Their ranking is in rankings.go.

@@ -10,9 +10,9 @@ import (
 	"tally/httpapi/internal/encode"
 	"tally/httpapi/internal/original"
 	"tally/httpapi/internal/watching"
-	"tally/internal/hint"
-	"tally/internal/opjson"
-	"tally/internal/query"
+	"tally/internal/encoding/hint"
+	"tally/internal/encoding/opjson"
+	"tally/internal/state/query"
 )
 
 // The routes that read or change counters.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"tally/counter"
-	"tally/identity"
+	"tally/internal/access/identity"
 	"tally/internal/testkit/clustertest"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
-	"tally/identity"
+	"tally/internal/access/identity"
 )
 
 const tokenSecret = "a secret of forty-eight bytes that nobody else has"

@@ -1,8 +1,8 @@
 package httpapi
 
 import (
-	"tally/identity"
-	"tally/service"
+	"tally/internal/access/identity"
+	"tally/internal/access/service"
 )
 
 // Anyone is the action of routes that need no credentials.

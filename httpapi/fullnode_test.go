@@ -11,7 +11,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
-	"tally/internal/admission"
+	"tally/internal/overload/admission"
 	"tally/internal/testkit/admissiontest"
 )
 

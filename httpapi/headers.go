@@ -7,7 +7,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi/internal/decode"
-	"tally/internal/timetext"
+	"tally/internal/encoding/timetext"
 )
 
 // decodeHeaders reads the headers that change what a request means. Such a header is an

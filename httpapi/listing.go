@@ -6,8 +6,8 @@ import (
 
 	"tally/counter"
 	"tally/httpapi/internal/encode"
-	"tally/internal/hint"
-	"tally/internal/opjson"
+	"tally/internal/encoding/hint"
+	"tally/internal/encoding/opjson"
 )
 
 // Limits of GET /v1/groups.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/identity"
+	"tally/internal/access/identity"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/need"
 	"tally/server"

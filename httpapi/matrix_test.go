@@ -12,7 +12,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
-	"tally/identity"
+	"tally/internal/access/identity"
 	"tally/internal/testkit/clustertest"
 	"tally/server"
 )

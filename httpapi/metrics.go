@@ -8,8 +8,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"tally/internal/metric"
-	"tally/service"
+	"tally/internal/access/service"
+	"tally/internal/monitoring/metric"
 )
 
 // metrics are the metrics of this package.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"tally/internal/hint"
+	"tally/internal/encoding/hint"
 )
 
 const (

@@ -2,7 +2,7 @@ package httpapi
 
 import (
 	"tally/counter"
-	"tally/internal/hint"
+	"tally/internal/encoding/hint"
 )
 
 // clusterHeader names the node's cluster in a reply, and the cluster that the client expects in a

@@ -12,7 +12,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
-	"tally/identity"
+	"tally/internal/access/identity"
 )
 
 const originalQuery = "?sdkappid=88888888&identifier=administrator&usersig=xxx&random=99999999&contenttype=json"

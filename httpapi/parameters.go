@@ -9,8 +9,8 @@ import (
 
 	"tally/counter"
 	"tally/httpapi/internal/watching"
-	"tally/internal/hint"
-	"tally/internal/opjson"
+	"tally/internal/encoding/hint"
+	"tally/internal/encoding/opjson"
 )
 
 // parameters holds the decoded query parameters of a request.

@@ -9,7 +9,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
-	"tally/identity"
+	"tally/internal/access/identity"
 )
 
 // restricted returns an Authorization header of a service with these claims.

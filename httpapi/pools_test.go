@@ -17,8 +17,8 @@ import (
 	"github.com/gobwas/ws/wsutil"
 
 	"tally/httpapi"
-	"tally/identity"
-	"tally/internal/connlimit"
+	"tally/internal/access/identity"
+	"tally/internal/overload/connlimit"
 	"tally/internal/testkit/need"
 	"tally/server"
 )

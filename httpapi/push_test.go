@@ -18,12 +18,12 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
-	"tally/identity"
-	"tally/internal/certs"
-	"tally/internal/connlimit"
+	"tally/internal/access/identity"
+	"tally/internal/overload/connlimit"
+	"tally/internal/system/certs"
+	"tally/internal/system/tlsfiles"
 	"tally/internal/testkit/await"
 	"tally/internal/testkit/need"
-	"tally/internal/tlsfiles"
 )
 
 // Streams of live queries leave net/http only on real sockets, so these tests run in real time.

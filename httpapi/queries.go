@@ -7,8 +7,8 @@ import (
 	"tally/counter"
 	"tally/httpapi/internal/encode"
 	"tally/httpapi/internal/watching"
-	"tally/internal/opjson"
-	"tally/internal/query"
+	"tally/internal/encoding/opjson"
+	"tally/internal/state/query"
 )
 
 // The route for queries, and what makes a read live.

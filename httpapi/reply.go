@@ -8,7 +8,7 @@ import (
 	"tally/counter"
 	"tally/httpapi/internal/encode"
 	"tally/httpapi/internal/original"
-	"tally/identity"
+	"tally/internal/access/identity"
 )
 
 func (c *call) replyJSON() *counter.Error { return c.reply(http.StatusOK, encode.JSONType) }

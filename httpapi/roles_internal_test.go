@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"tally/identity"
+	"tally/internal/access/identity"
 )
 
 // TestRouteWithoutActionIsRefused: a route that does not say who may call it cannot be

@@ -6,7 +6,7 @@ import (
 	"tally/counter"
 	"tally/httpapi/internal/original"
 	"tally/httpapi/internal/watching"
-	"tally/identity"
+	"tally/internal/access/identity"
 )
 
 // class says what a route can change, and so what its errors mean.

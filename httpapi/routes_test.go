@@ -9,7 +9,7 @@ import (
 
 	"tally/counter"
 	"tally/docs"
-	"tally/identity"
+	"tally/internal/access/identity"
 )
 
 // TestRoutesAreDescribed compares the route table with docs/openapi.yaml in both

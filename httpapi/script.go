@@ -8,7 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"tally/counter"
-	"tally/internal/tallyjs"
+	"tally/httpapi/internal/tallyjs"
 )
 
 // script replies with the module that defines the HTML elements. Every site may load it; the calls of

@@ -15,10 +15,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"tally/internal/admission"
-	"tally/internal/connlimit"
-	"tally/internal/nonblock"
-	"tally/internal/tlsfiles"
+	"tally/internal/overload/admission"
+	"tally/internal/overload/connlimit"
+	"tally/internal/system/nonblock"
+	"tally/internal/system/tlsfiles"
 )
 
 // Limits of a connection. Each reply sets its own write deadline, because a stream

@@ -19,8 +19,8 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
-	"tally/identity"
-	"tally/internal/connlimit"
+	"tally/internal/access/identity"
+	"tally/internal/overload/connlimit"
 	"tally/internal/testkit/pipenet"
 )
 

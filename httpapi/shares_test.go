@@ -18,11 +18,11 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
-	"tally/identity"
-	"tally/internal/admission"
+	"tally/internal/access/identity"
+	"tally/internal/access/service"
+	"tally/internal/events/watch"
+	"tally/internal/overload/admission"
 	"tally/internal/testkit/need"
-	"tally/service"
-	"tally/watch"
 )
 
 // blocked is a reader that returns nothing until it is released.

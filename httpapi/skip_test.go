@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"tally/identity"
-	"tally/internal/cpushare"
-	"tally/service"
+	"tally/internal/access/identity"
+	"tally/internal/access/service"
+	"tally/internal/overload/cpushare"
 )
 
 // withBusyAudience makes the group watches of users wait for so long for each turn.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/identity"
+	"tally/internal/access/identity"
 )
 
 // largeTap returns a request of exactly so many bytes. The padding is in its body, or else beside it.

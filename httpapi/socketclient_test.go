@@ -14,7 +14,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
-	"tally/internal/connlimit"
+	"tally/internal/overload/connlimit"
 )
 
 // The tests of sockets use coder/websocket, which shares no code with the node's library.

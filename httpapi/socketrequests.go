@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"tally/counter"
-	"tally/identity"
+	"tally/internal/access/identity"
 )
 
 // A request on a socket takes the same route as over HTTP. Package watching has its messages.

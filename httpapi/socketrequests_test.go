@@ -17,7 +17,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
-	"tally/identity"
+	"tally/internal/access/identity"
 	"tally/server"
 )
 

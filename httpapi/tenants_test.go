@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/identity"
+	"tally/internal/access/identity"
 	"tally/internal/testkit/clustertest"
 	"tally/server"
 )

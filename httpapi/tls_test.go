@@ -17,10 +17,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"tally/httpapi"
-	"tally/internal/certs"
-	"tally/internal/connlimit"
+	"tally/internal/overload/connlimit"
+	"tally/internal/system/certs"
+	"tally/internal/system/tlsfiles"
 	"tally/internal/testkit/pipenet"
-	"tally/internal/tlsfiles"
 )
 
 // tlsServer is a server with a certificate, on a network in memory. It needs a synctest bubble.

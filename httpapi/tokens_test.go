@@ -15,7 +15,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
-	"tally/identity"
+	"tally/internal/access/identity"
 )
 
 // TestNoMethodIsOpen sends every method to every path without a token. Only open routes

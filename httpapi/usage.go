@@ -7,9 +7,9 @@ import (
 	"strconv"
 
 	"tally/counter"
-	"tally/internal/hint"
-	"tally/internal/inspect"
-	"tally/service"
+	"tally/internal/access/service"
+	"tally/internal/encoding/hint"
+	"tally/internal/monitoring/inspect"
 )
 
 // readUsage measures the memory of the next groups. The client repeats the request with the cursor of

@@ -10,8 +10,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"tally/counter"
-	"tally/identity"
-	"tally/internal/opjson"
+	"tally/internal/access/identity"
+	"tally/internal/encoding/opjson"
 )
 
 // What visitors without accounts need: their address, guests, and replies that caches may share.

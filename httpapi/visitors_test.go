@@ -18,7 +18,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
-	"tally/identity"
+	"tally/internal/access/identity"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/manual"
 	"tally/internal/testkit/need"

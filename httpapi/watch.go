@@ -6,7 +6,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi/internal/watching"
-	"tally/internal/nonblock"
+	"tally/internal/system/nonblock"
 )
 
 // watchRoute adapts a kind of watch to the route table.

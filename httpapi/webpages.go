@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"tally/counter"
-	"tally/internal/hint"
+	"tally/internal/encoding/hint"
 )
 
 // hosts are the host names under which clients may call a node that needs no credentials, in

@@ -7,7 +7,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
-	"tally/identity"
+	"tally/internal/access/identity"
 )
 
 // TestHostOfAnotherSiteIsRefused: a web page can make its host name resolve to 127.0.0.1. The

@@ -10,7 +10,7 @@ import (
 
 	"tally/internal/testkit/s3test"
 	"tally/jepsen-lite/history"
-	"tally/jepsen-lite/proc"
+	"tally/jepsen-lite/internal/proc"
 )
 
 // archives reports whether the nodes keep an archive.

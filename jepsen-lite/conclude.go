@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"tally/jepsen-lite/checker"
+	"tally/jepsen-lite/internal/checker"
 	"tally/jepsen-lite/internal/command"
 )
 

@@ -12,8 +12,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"tally/jepsen-lite/checker"
 	"tally/jepsen-lite/history"
+	"tally/jepsen-lite/internal/checker"
 	"tally/jepsen-lite/internal/command"
 	"tally/jepsen-lite/internal/nodeconfig"
 )

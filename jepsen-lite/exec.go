@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"tally/jepsen-lite/internal/command"
-	"tally/jepsen-lite/nemesis"
+	"tally/jepsen-lite/internal/nemesis"
 )
 
 // productLimits is the build tag that gives a test build the product's idempotency table. With the

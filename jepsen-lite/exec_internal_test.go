@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"tally/jepsen-lite/nemesis"
+	"tally/jepsen-lite/internal/nemesis"
 )
 
 func TestMissedSteps(t *testing.T) {

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strings"
 
+	"tally/jepsen-lite/internal/nemesis"
+	"tally/jepsen-lite/internal/proc"
 	"tally/jepsen-lite/internal/schedule"
-	"tally/jepsen-lite/nemesis"
-	"tally/jepsen-lite/proc"
-	"tally/jepsen-lite/workload"
+	"tally/jepsen-lite/internal/workload"
 )
 
 // chooseFaults sets the faults of --nemesis.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"tally/jepsen-lite/history"
-	"tally/jepsen-lite/proc"
-	"tally/jepsen-lite/report"
+	"tally/jepsen-lite/internal/proc"
+	"tally/jepsen-lite/internal/report"
 )
 
 // observeInterval is how often the nodes are asked for the leader.

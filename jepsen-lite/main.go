@@ -23,8 +23,8 @@ import (
 	"syscall"
 	"time"
 
+	"tally/jepsen-lite/internal/proc"
 	"tally/jepsen-lite/internal/shipped"
-	"tally/jepsen-lite/proc"
 )
 
 // The exit codes.

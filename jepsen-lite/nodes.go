@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"tally/jepsen-lite/internal/finding"
-	"tally/jepsen-lite/proc"
+	"tally/jepsen-lite/internal/proc"
 )
 
 // startFailure explains why the cluster did not start. A node that refuses its flags or finds its

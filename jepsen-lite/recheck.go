@@ -9,8 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"tally/jepsen-lite/checker"
 	"tally/jepsen-lite/history"
+	"tally/jepsen-lite/internal/checker"
 )
 
 // recheck checks an earlier run again from its folder, and replaces its verdict and report. It

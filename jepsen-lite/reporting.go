@@ -12,11 +12,11 @@ import (
 	"slices"
 	"strings"
 
-	"tally/jepsen-lite/checker"
 	"tally/jepsen-lite/history"
+	"tally/jepsen-lite/internal/checker"
 	"tally/jepsen-lite/internal/command"
-	"tally/jepsen-lite/proc"
-	"tally/jepsen-lite/report"
+	"tally/jepsen-lite/internal/proc"
+	"tally/jepsen-lite/internal/report"
 )
 
 // writeReport writes the HTML report of the run. If the history cannot be read, the verdict says

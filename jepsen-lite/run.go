@@ -14,16 +14,16 @@ import (
 	"strings"
 	"time"
 
-	"tally/jepsen-lite/checker"
 	"tally/jepsen-lite/history"
+	"tally/jepsen-lite/internal/checker"
 	"tally/jepsen-lite/internal/command"
 	"tally/jepsen-lite/internal/finding"
+	"tally/jepsen-lite/internal/nemesis"
 	"tally/jepsen-lite/internal/nodeconfig"
+	"tally/jepsen-lite/internal/proc"
+	"tally/jepsen-lite/internal/report"
 	"tally/jepsen-lite/internal/schedule"
-	"tally/jepsen-lite/nemesis"
-	"tally/jepsen-lite/proc"
-	"tally/jepsen-lite/report"
-	"tally/jepsen-lite/workload"
+	"tally/jepsen-lite/internal/workload"
 )
 
 // Time limits for the parts of a run that depend on the cluster.

@@ -13,12 +13,12 @@ import (
 	"strings"
 	"time"
 
-	"tally/jepsen-lite/checker"
 	"tally/jepsen-lite/history"
+	"tally/jepsen-lite/internal/checker"
+	"tally/jepsen-lite/internal/proc"
 	"tally/jepsen-lite/internal/schedule"
 	"tally/jepsen-lite/internal/shipped"
-	"tally/jepsen-lite/proc"
-	"tally/jepsen-lite/workload"
+	"tally/jepsen-lite/internal/workload"
 )
 
 // settings has the values of all flags.

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"tally/jepsen-lite/checker"
+	"tally/jepsen-lite/internal/checker"
+	"tally/jepsen-lite/internal/nemesis"
 	"tally/jepsen-lite/internal/schedule"
-	"tally/jepsen-lite/nemesis"
 )
 
 func TestSettings(t *testing.T) {

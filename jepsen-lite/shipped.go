@@ -8,9 +8,9 @@ import (
 	"fmt"
 
 	"tally/jepsen-lite/history"
+	"tally/jepsen-lite/internal/nemesis"
+	"tally/jepsen-lite/internal/proc"
 	"tally/jepsen-lite/internal/shipped"
-	"tally/jepsen-lite/nemesis"
-	"tally/jepsen-lite/proc"
 )
 
 // exerciseShipped is like exercise, with the clients and the proxies that Tally ships.

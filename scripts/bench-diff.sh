@@ -19,12 +19,12 @@ turns=6
 # Packages and their benchmarks. Each benchmark takes a second at most.
 benchmarks='
 ./fsm       ^Benchmark(Apply|ApplyWithKeys|Read|AppendCommand|DecodeCommand)$
-./watch     ^BenchmarkPublish
+./internal/events/watch     ^BenchmarkPublish
 ./httpapi   ^Benchmark(Handler|EncodeEvents)$
 ./cluster/internal/message ^BenchmarkReply$
-./storage   ^BenchmarkStoreLogs$
-./peer      ^BenchmarkCallsOverLoopback$
-./ratelimit ^Benchmark(Admit|Note|AdmitAndNote)$
+./internal/replication/storage   ^BenchmarkStoreLogs$
+./internal/replication/peer      ^BenchmarkCallsOverLoopback$
+./internal/overload/ratelimit ^Benchmark(Admit|Note|AdmitAndNote)$
 '
 
 commit=${1:-}

@@ -105,7 +105,7 @@ simulate_bug() { # $1: name
     [[ -n $(header "$1" Run) ]] # otherwise nothing has looked for the bug
     return
   fi
-  go test -tags jepsen -vet=off -overlay "$work/$1/overlay.json" ./jepsen-lite/sim -count 1 \
+  go test -tags jepsen -vet=off -overlay "$work/$1/overlay.json" ./jepsen-lite/internal/sim -count 1 \
     -run '^TestSimulation$' -sim.only "$fault" -sim.seeds 2 -sim.out "$work" >"$log" 2>&1
   if grep -q "^ *$check is invalid" "$log"; then
     row "$1" "$check, in simulation" "$((SECONDS - begin)) s"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Upgrades running clusters of the newest release to this checkout, and opens the data of each
-# released format: see internal/upgrade. It needs git's full history.
+# released format: see internal/testkit/upgrade. It needs git's full history.
 # Arguments go to go test: scripts/upgrade_test.sh -run TestData
 # With -short, only the data directories and backups of the older releases are opened.
 
@@ -28,5 +28,5 @@ go build -overlay "$work/overlay.json" -o "$work/next-level" ./cmd/tally
 node sdk/js/test/release.js "${releases[${#releases[@]} - 1]}"
 
 # The tests often wait for nodes, so three of them fit two cores.
-go test -tags upgrade -count 1 -timeout 30m -parallel 3 -v ./internal/upgrade "$@" \
+go test -tags upgrade -count 1 -timeout 30m -parallel 3 -v ./internal/testkit/upgrade "$@" \
   -args -checkout "$work/checkout" -next-level "$work/next-level" "${releases[@]}"

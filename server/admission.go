@@ -8,8 +8,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"tally/internal/admission"
-	"tally/peer"
+	"tally/internal/overload/admission"
+	"tally/internal/replication/peer"
 )
 
 // admitter owns the admission control of a node.

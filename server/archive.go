@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"tally/fsm"
-	"tally/internal/archive"
-	"tally/internal/filemode"
-	"tally/internal/objstore"
+	"tally/internal/backup/archive"
+	"tally/internal/backup/objstore"
+	"tally/internal/system/filemode"
 )
 
 // The smallest allowed BackupInterval and BackupKeep.

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"tally/identity"
+	"tally/internal/access/identity"
 	"tally/internal/testkit/clustertest"
 	"tally/server"
 )

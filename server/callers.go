@@ -13,8 +13,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/httpapi"
-	"tally/identity"
-	"tally/internal/tlsfiles"
+	"tally/internal/access/identity"
+	"tally/internal/system/tlsfiles"
 )
 
 // The values of Config.Identity.

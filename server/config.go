@@ -17,13 +17,13 @@ import (
 	"tally/counter"
 	"tally/fsm"
 	"tally/httpapi"
-	"tally/identity"
-	"tally/internal/archive"
-	"tally/internal/quota"
-	"tally/peer"
-	"tally/ratelimit"
-	"tally/storage"
-	"tally/watch"
+	"tally/internal/access/identity"
+	"tally/internal/backup/archive"
+	"tally/internal/events/watch"
+	"tally/internal/overload/ratelimit"
+	"tally/internal/replication/peer"
+	"tally/internal/replication/storage"
+	"tally/internal/state/quota"
 )
 
 // ProposalsMaxMax is the largest allowed ProposalsMax. The proposal queue is allocated at full size

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"syscall"
 
-	"tally/internal/connlimit"
-	"tally/peer"
+	"tally/internal/overload/connlimit"
+	"tally/internal/replication/peer"
 )
 
 const (

@@ -3,7 +3,7 @@ package server
 import (
 	"testing"
 
-	"tally/peer"
+	"tally/internal/replication/peer"
 )
 
 func TestPortsLeaveFileDescriptorsForTheNode(t *testing.T) {

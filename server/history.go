@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"tally/fsm"
-	"tally/internal/deadline"
-	"tally/internal/history"
-	"tally/storage"
+	"tally/internal/events/history"
+	"tally/internal/replication/deadline"
+	"tally/internal/replication/storage"
 )
 
 // The smallest allowed History and HistoryBytesMax.

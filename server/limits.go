@@ -5,7 +5,7 @@ import (
 
 	"tally/cluster"
 	"tally/counter"
-	"tally/ratelimit"
+	"tally/internal/overload/ratelimit"
 )
 
 // openLimits creates the call limits of users, except for those that are turned off. Their names

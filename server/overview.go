@@ -10,9 +10,9 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
-	"tally/internal/health"
-	"tally/internal/inspect"
-	"tally/internal/traffic"
+	"tally/internal/monitoring/health"
+	"tally/internal/monitoring/inspect"
+	"tally/internal/monitoring/traffic"
 )
 
 const (

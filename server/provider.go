@@ -6,8 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"tally/identity"
-	"tally/internal/metric"
+	"tally/internal/access/identity"
+	"tally/internal/monitoring/metric"
 )
 
 // provider returns the identity provider, or nil if none is configured. It sends no request.

@@ -1,6 +1,6 @@
 package server
 
-import "tally/internal/quota"
+import "tally/internal/state/quota"
 
 // ReloadQuotas applies a new value of Config.PrefixBytesMax to this node: new sizes, and exceptions to
 // a pattern that were added or removed. Adding or removing any other entry needs a restart.

@@ -13,7 +13,7 @@ import (
 
 	"tally/cluster"
 	"tally/fsm"
-	"tally/storage"
+	"tally/internal/replication/storage"
 )
 
 // Restore creates the data directory of a node from a backup. The node is the only member of a new

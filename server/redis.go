@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"tally/counter"
-	"tally/identity"
-	"tally/internal/nonblock"
-	"tally/internal/tlsfiles"
-	"tally/redisapi"
+	"tally/internal/access/identity"
+	"tally/internal/redisapi"
+	"tally/internal/system/nonblock"
+	"tally/internal/system/tlsfiles"
 )
 
 // openRedis serves Redis clients, with the same authentication, permissions and certificate as the

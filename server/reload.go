@@ -7,9 +7,9 @@ import (
 	"net/url"
 	"sync/atomic"
 
-	"tally/identity"
-	"tally/internal/stall"
-	"tally/internal/tlsfiles"
+	"tally/internal/access/identity"
+	"tally/internal/system/stall"
+	"tally/internal/system/tlsfiles"
 )
 
 // callers authenticate clients. They use the files of keys and rules, so

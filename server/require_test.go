@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"tally/identity"
+	"tally/internal/access/identity"
 )
 
 func TestUsersSendConditionsOnlyWithAChange(t *testing.T) {

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/internal/archive"
-	"tally/internal/certs"
-	"tally/internal/objstore"
+	"tally/internal/backup/archive"
+	"tally/internal/backup/objstore"
+	"tally/internal/system/certs"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/need"
 	"tally/server"

@@ -18,9 +18,9 @@ import (
 
 	"tally/client"
 	"tally/counter"
-	"tally/identity"
-	"tally/internal/archive"
-	"tally/internal/certs"
+	"tally/internal/access/identity"
+	"tally/internal/backup/archive"
+	"tally/internal/system/certs"
 	"tally/internal/testkit/clustertest"
 	"tally/server"
 )

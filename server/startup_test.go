@@ -12,10 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/memdisk"
 	"tally/internal/testkit/pipenet"
 	"tally/server"
-	"tally/storage"
 )
 
 // loadingNode is a node whose storage opens only when the test says so.

@@ -12,7 +12,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"tally/counter"
-	"tally/internal/admission"
+	"tally/internal/overload/admission"
 	"tally/internal/testkit/admissiontest"
 )
 

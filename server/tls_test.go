@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"tally/internal/certs"
+	"tally/internal/system/certs"
 	"tally/server"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/coder/websocket"
 
 	"tally/counter"
-	"tally/identity"
+	"tally/internal/access/identity"
 	"tally/internal/testkit/clustertest"
 )
 

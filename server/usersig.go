@@ -3,7 +3,7 @@ package server
 import (
 	"errors"
 
-	"tally/identity"
+	"tally/internal/access/identity"
 )
 
 // validateUserSig returns an error if the UserSig settings are incomplete or the key is unusable.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"tally/identity"
+	"tally/internal/access/identity"
 	"tally/internal/testkit/clustertest"
 	"tally/server"
 )

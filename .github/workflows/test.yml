@@ -23,7 +23,7 @@ jobs:
           node-version: 20
       - run: scripts/test.sh
       - run: scripts/test.sh js_unit
-      - run: go test ./bench/... ./examples/... ./jepsen-lite/... ./internal/testkit/... ./internal/tallyjs/...
+      - run: go test ./bench/... ./examples/... ./jepsen-lite/... ./internal/testkit/... ./httpapi/internal/tallyjs/...
 
   lint:
     runs-on: ubuntu-latest

@@ -20,7 +20,7 @@ import (
 	"time"
 
 	"tally/client"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 type settings struct {

@@ -10,7 +10,7 @@ import (
 
 	"tally/bench/internal/rig"
 	"tally/client"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 	"tally/internal/testkit/slowdisk"
 )
 

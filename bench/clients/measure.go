@@ -12,7 +12,7 @@ import (
 	"tally/bench/internal/proc"
 	"tally/bench/internal/rig"
 	"tally/bench/internal/turns"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 // work is one table: a closed loop of changes or reads.

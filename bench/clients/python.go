@@ -11,7 +11,7 @@ import (
 
 	"tally/bench/internal/rig"
 	"tally/bench/internal/turns"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 // pythonVersions also fails early if the interpreter lacks a library. Without hiredis, redis-py would be slower.

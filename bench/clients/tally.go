@@ -13,7 +13,7 @@ import (
 	"tally/bench/internal/rig"
 	"tally/client"
 	"tally/counter"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 func startTally(ctx context.Context, s *subject) error { return s.startTally(ctx, rig.TallyConfig{}) }

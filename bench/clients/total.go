@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 // ledger counts the changes that a system was sent, including those of warm-ups.

@@ -16,8 +16,8 @@ import (
 	"strconv"
 
 	"tally/fsm"
-	"tally/internal/archive"
-	"tally/internal/objstore"
+	"tally/internal/backup/archive"
+	"tally/internal/backup/objstore"
 	"tally/jepsen-lite/history"
 )
 

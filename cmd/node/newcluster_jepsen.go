@@ -15,9 +15,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/fsm"
+	"tally/internal/replication/storage"
 	"tally/jepsen-lite/journal"
 	"tally/server"
-	"tally/storage"
 )
 
 // init adds two subcommands, because tally cannot read the data of the test build.

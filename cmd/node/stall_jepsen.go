@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"tally/internal/cpushare"
+	"tally/internal/overload/cpushare"
 )
 
 // stalledShare returns a share whose only turn is taken while the file at path exists. A real audience

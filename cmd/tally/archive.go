@@ -15,8 +15,8 @@ import (
 
 	"tally/cmd/internal/serve"
 	"tally/counter"
-	"tally/internal/archive"
-	"tally/internal/objstore"
+	"tally/internal/backup/archive"
+	"tally/internal/backup/objstore"
 	"tally/server"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/internal/health"
+	"tally/internal/monitoring/health"
 )
 
 func TestStatusDoesNotCallAnArchiveCompleteAfterALoss(t *testing.T) {

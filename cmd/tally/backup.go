@@ -16,8 +16,8 @@ import (
 	"tally/client"
 	"tally/counter"
 	"tally/fsm"
-	"tally/internal/archive"
-	"tally/internal/objstore"
+	"tally/internal/backup/archive"
+	"tally/internal/backup/objstore"
 )
 
 func (p *program) backupCommand() *cobra.Command {

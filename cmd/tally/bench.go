@@ -15,7 +15,7 @@ import (
 
 	"tally/client"
 	"tally/counter"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 type benchFlags struct {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"tally/internal/certs"
+	"tally/internal/system/certs"
 )
 
 func (p *program) certsCommand() *cobra.Command {

@@ -10,7 +10,7 @@ import (
 
 	"tally/client"
 	"tally/counter"
-	"tally/internal/health"
+	"tally/internal/monitoring/health"
 )
 
 // The exit codes of monitoring plugins, as Nagios defined them.

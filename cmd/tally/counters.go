@@ -16,8 +16,8 @@ import (
 
 	"tally/client"
 	"tally/counter"
-	"tally/internal/opjson"
-	"tally/internal/timetext"
+	"tally/internal/encoding/opjson"
+	"tally/internal/encoding/timetext"
 )
 
 func (p *program) getCommand() *cobra.Command {

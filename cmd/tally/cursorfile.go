@@ -8,7 +8,7 @@ import (
 	"strings"
 	"syscall"
 
-	"tally/internal/textfile"
+	"tally/internal/encoding/textfile"
 )
 
 // lockCursor keeps other commands from using a cursor file, until the result is closed or the process

@@ -15,7 +15,7 @@ import (
 	"tally/client"
 	"tally/cmd/tally/internal/bulk"
 	"tally/counter"
-	"tally/internal/archive"
+	"tally/internal/backup/archive"
 )
 
 func (p *program) exportCommand() *cobra.Command {

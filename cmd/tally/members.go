@@ -15,7 +15,7 @@ import (
 	"tally/client"
 	"tally/cmd/tally/internal/view"
 	"tally/counter"
-	"tally/internal/health"
+	"tally/internal/monitoring/health"
 )
 
 func (p *program) membersCommand() *cobra.Command {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"tally/counter"
-	"tally/internal/health"
+	"tally/internal/monitoring/health"
 )
 
 // TestOutputFormsAgree with values that do not fit a float64, and with keys that JSON,

@@ -15,7 +15,7 @@ import (
 
 	"tally/client"
 	"tally/counter"
-	"tally/internal/timetext"
+	"tally/internal/encoding/timetext"
 )
 
 func (p *program) queryCommand() *cobra.Command {

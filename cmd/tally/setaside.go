@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"tally/internal/archive"
+	"tally/internal/backup/archive"
+	"tally/internal/replication/storage"
 	"tally/server"
-	"tally/storage"
 )
 
 func (p *program) setAsideCommand() *cobra.Command {

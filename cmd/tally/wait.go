@@ -13,8 +13,8 @@ import (
 
 	"tally/client"
 	"tally/counter"
-	"tally/internal/readyz"
-	"tally/internal/tlsfiles"
+	"tally/internal/launch/readyz"
+	"tally/internal/system/tlsfiles"
 )
 
 func (p *program) waitCommand() *cobra.Command {

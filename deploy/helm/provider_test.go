@@ -23,8 +23,8 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/golang-jwt/jwt/v5"
 
-	"tally/internal/certs"
 	"tally/internal/launch"
+	"tally/internal/system/certs"
 )
 
 // TestImageHasRootCertificates checks the image's file of roots, and that a node in the image uses

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"tally/internal/readyz"
+	"tally/internal/launch/readyz"
 )
 
 // Node is a node of a cluster on 127.0.0.1. Its methods must not be called concurrently.

@@ -18,5 +18,5 @@ use_newest_go
 CGO_ENABLED=1 go test -vet=off -race -count 1 -exec "$environment" -p 3 -timeout 30m -skip "^($without_race)\$" $packages
 
 # These tests look for races. The first tier leaves them out only because they sync often.
-CGO_ENABLED=1 named ./storage "TestWALUnderConcurrentUse TestDeletedEntriesAreNotFound TestAppendsDoNotWaitForTheList" \
+CGO_ENABLED=1 named ./internal/replication/storage "TestWALUnderConcurrentUse TestDeletedEntriesAreNotFound TestAppendsDoNotWaitForTheList" \
   -race -exec "$environment"

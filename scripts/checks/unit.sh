@@ -2,7 +2,7 @@
 
 # The tests of the tools and examples take long to compile, and need large libraries of their own, such
 # as esbuild. The check slow runs them.
-tools="bench|examples|jepsen-lite|internal/testkit|internal/tallyjs/bundle"
+tools="bench|examples|jepsen-lite|internal/testkit|httpapi/internal/tallyjs/bundle"
 packages=$(go list -find ./... | grep -vE "^$(go list -m)/($tools)(/|\$)")
 
 # Many tests wait for timers, so four packages fit two cores. After the timeout, which is for one

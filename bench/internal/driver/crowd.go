@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"tally/bench/internal/offer"
-	"tally/identity"
+	"tally/internal/access/identity"
 )
 
 // connectors is how many viewers connect at once before a measurement.

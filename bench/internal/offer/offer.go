@@ -1,7 +1,7 @@
 // Package offer makes the calls of a surge, in a driver: a process that has only the callers.
 //
 // A driver prints "ready", reads a Plan, prints a Result, and exits when its input ends. Each is a
-// line of JSON. Unlike internal/load, it has no limit on the calls in flight, and keeps a timeline.
+// line of JSON. Unlike internal/launch/load, it has no limit on the calls in flight, and keeps a timeline.
 // driver/service.mjs does the same in Node.js.
 package offer
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 // Slot counts the calls that became due in one SlotTime, except for Answered.

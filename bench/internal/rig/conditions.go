@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"tally/internal/launch"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 	"tally/internal/testkit/slowdisk"
 )
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 // link is a network with a delay.

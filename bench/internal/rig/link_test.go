@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 // TestDelaysDoNotAddUp: each byte takes half a round trip, however many are underway.

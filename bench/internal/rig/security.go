@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"tally/identity"
-	"tally/internal/certs"
+	"tally/internal/access/identity"
 	"tally/internal/launch"
+	"tally/internal/system/certs"
 )
 
 // secure creates the secret and the certificates that config asks for.

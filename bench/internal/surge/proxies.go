@@ -11,8 +11,8 @@ import (
 	"syscall"
 
 	"tally/bench/internal/rig"
-	"tally/internal/certs"
 	"tally/internal/launch"
+	"tally/internal/system/certs"
 )
 
 const (

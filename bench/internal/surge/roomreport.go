@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"tally/bench/internal/offer"
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 const roomLegend = `+socket      the taps are requests on the socket; in other rows, they are HTTP requests

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"text/tabwriter"
 
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 // Contender is one of the systems being compared.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"tally/internal/load"
+	"tally/internal/launch/load"
 )
 
 // TestRatiosAreOfOneRound: the second round is slow for both systems, which does not change the ratio.

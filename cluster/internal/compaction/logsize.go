@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/cluster/internal/raftnode"
-	"tally/storage"
+	"tally/internal/replication/storage"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/counter"
-	"tally/ratelimit"
+	"tally/internal/overload/ratelimit"
 )
 
 // Limit counts the calls of each user. See cluster.Limit.

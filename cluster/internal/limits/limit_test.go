@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/counter"
-	"tally/ratelimit"
+	"tally/internal/overload/ratelimit"
 )
 
 var ann = counter.Caller{User: "ann", Limited: true}

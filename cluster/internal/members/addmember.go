@@ -13,7 +13,7 @@ import (
 	"tally/cluster/internal/status"
 	"tally/counter"
 	"tally/fsm"
-	"tally/peer"
+	"tally/internal/replication/peer"
 )
 
 // paramPeerAddr is the Error.Param that marks a failure of the leader to reach a new node. The

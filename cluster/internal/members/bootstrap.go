@@ -18,7 +18,7 @@ import (
 	"tally/cluster/internal/olddata"
 	"tally/cluster/internal/raftnode"
 	"tally/counter"
-	"tally/peer"
+	"tally/internal/replication/peer"
 )
 
 // bootstrapRetry is how long an initial member waits before it asks the others again.

@@ -13,7 +13,7 @@ import (
 	"tally/cluster/internal/olddata"
 	"tally/cluster/internal/raftnode"
 	"tally/counter"
-	"tally/peer"
+	"tally/internal/replication/peer"
 )
 
 const (

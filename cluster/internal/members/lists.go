@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"tally/cluster/internal/message"
-	"tally/peer"
+	"tally/internal/replication/peer"
 )
 
 // mismatchLogDelay is how long a mismatch lasts before it is logged. Shorter ones are normal steps

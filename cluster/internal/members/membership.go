@@ -16,7 +16,7 @@ import (
 	"tally/cluster/internal/status"
 	"tally/counter"
 	"tally/fsm"
-	"tally/peer"
+	"tally/internal/replication/peer"
 )
 
 // Request asks the leader to change the members or the level, or to transfer leadership.

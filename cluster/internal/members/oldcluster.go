@@ -12,8 +12,8 @@ import (
 
 	"tally/cluster/internal/raftnode"
 	"tally/cluster/internal/status"
-	"tally/peer"
-	"tally/storage"
+	"tally/internal/replication/peer"
+	"tally/internal/replication/storage"
 )
 
 const (

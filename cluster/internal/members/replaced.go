@@ -9,7 +9,7 @@ import (
 	"tally/cluster/internal/raftnode"
 	"tally/cluster/internal/status"
 	"tally/fsm"
-	"tally/peer"
+	"tally/internal/replication/peer"
 )
 
 const (

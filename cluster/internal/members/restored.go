@@ -8,7 +8,7 @@ import (
 
 	"tally/cluster/internal/message"
 	"tally/fsm"
-	"tally/storage"
+	"tally/internal/replication/storage"
 )
 
 // This file contains what an empty node does around a restore: it bootstraps no empty cluster if its data

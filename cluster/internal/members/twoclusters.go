@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"tally/counter"
-	"tally/peer"
+	"tally/internal/replication/peer"
 )
 
 // After a restore, only one cluster may serve clients. The restored node first waits for the old cluster

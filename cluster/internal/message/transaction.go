@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 
 	"tally/counter"
-	"tally/internal/draft"
-	"tally/internal/wire"
-	"tally/peer"
+	"tally/internal/encoding/wire"
+	"tally/internal/replication/peer"
+	"tally/internal/state/draft"
 )
 
 // MethodTransact asks the leader to run a transaction. It needs level 4.

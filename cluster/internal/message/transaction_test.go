@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"tally/counter"
-	"tally/internal/draft"
+	"tally/internal/state/draft"
 )
 
 func FuzzDecodeTransaction(f *testing.F) {

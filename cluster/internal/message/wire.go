@@ -10,8 +10,8 @@ import (
 	"tally/cluster/internal/limits"
 	"tally/counter"
 	"tally/fsm"
-	"tally/internal/wire"
-	"tally/peer"
+	"tally/internal/encoding/wire"
+	"tally/internal/replication/peer"
 )
 
 // A reply is a result or a refusal. Numbers are unsigned varints unless said otherwise. A

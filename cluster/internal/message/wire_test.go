@@ -13,7 +13,7 @@ import (
 
 	"tally/cluster/internal/limits"
 	"tally/counter"
-	"tally/peer"
+	"tally/internal/replication/peer"
 )
 
 func someReplies() [][]byte {

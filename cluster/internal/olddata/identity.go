@@ -15,8 +15,8 @@ import (
 
 	"tally/cluster/internal/message"
 	"tally/fsm"
-	"tally/peer"
-	"tally/storage"
+	"tally/internal/replication/peer"
+	"tally/internal/replication/storage"
 )
 
 // Identity stores the incarnations of this node and of all members. An incarnation is the random ID

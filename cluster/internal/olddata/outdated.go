@@ -16,8 +16,8 @@ import (
 	"tally/cluster/internal/message"
 	"tally/cluster/internal/raftnode"
 	"tally/counter"
-	"tally/peer"
-	"tally/storage"
+	"tally/internal/replication/peer"
+	"tally/internal/replication/storage"
 )
 
 // Check keeps members with an older copy of their data out of the cluster. Such a copy comes

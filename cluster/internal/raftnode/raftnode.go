@@ -12,7 +12,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
-	"tally/internal/deadline"
+	"tally/internal/replication/deadline"
 )
 
 // Node wraps the Raft library's node, and answers questions about leader, term and

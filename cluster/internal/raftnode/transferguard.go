@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"tally/internal/deadline"
+	"tally/internal/replication/deadline"
 )
 
 var ErrStuckTransfer = errors.New("the Raft library refuses every proposal because of a leadership transfer that ended long ago (hashicorp/raft#696); restarting the node clears it")

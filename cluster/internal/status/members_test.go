@@ -11,7 +11,7 @@ import (
 	"tally/cluster/internal/message"
 	"tally/cluster/internal/raftnode"
 	"tally/fsm"
-	"tally/peer"
+	"tally/internal/replication/peer"
 )
 
 // startRaft returns a raftnode.Node that knows the given members and talks to none of them.

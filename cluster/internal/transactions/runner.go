@@ -24,8 +24,8 @@ import (
 	"tally/cluster/internal/writes"
 	"tally/counter"
 	"tally/fsm"
-	"tally/internal/draft"
-	"tally/peer"
+	"tally/internal/replication/peer"
+	"tally/internal/state/draft"
 )
 
 // Config configures a runner.

@@ -9,7 +9,7 @@ import (
 	"tally/cluster/internal/limits"
 	"tally/counter"
 	"tally/fsm"
-	"tally/internal/quota"
+	"tally/internal/state/quota"
 )
 
 // proposal is an encoded command for the leader to put into the log.

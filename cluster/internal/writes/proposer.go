@@ -16,7 +16,7 @@ import (
 	"tally/cluster/internal/raftnode"
 	"tally/counter"
 	"tally/fsm"
-	"tally/peer"
+	"tally/internal/replication/peer"
 )
 
 // proposalBytesMax limits the total size of all pending commands.

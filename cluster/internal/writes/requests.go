@@ -7,8 +7,8 @@ import (
 	"tally/cluster/internal/message"
 	"tally/counter"
 	"tally/fsm"
-	"tally/internal/admission"
-	"tally/peer"
+	"tally/internal/overload/admission"
+	"tally/internal/replication/peer"
 )
 
 // A Change is a command, with the outcome of its last attempt.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"tally/identity"
+	"tally/internal/access/identity"
 )
 
 // TestJWTFailsClosed: a node that cannot authenticate its clients as configured does

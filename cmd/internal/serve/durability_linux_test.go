@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"tally/internal/launch"
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/await"
 	"tally/internal/testkit/need"
-	"tally/storage"
 )
 
 // TestAcknowledgedChangesAreOnTheDisksOfAMajority: between sending a change and its

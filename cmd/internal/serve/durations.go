@@ -3,7 +3,7 @@ package serve
 import (
 	"github.com/spf13/pflag"
 
-	"tally/internal/timetext"
+	"tally/internal/encoding/timetext"
 )
 
 // durationValue makes a duration flag take days, as in 7d.

@@ -13,10 +13,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"tally/counter"
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/await"
 	"tally/internal/testkit/need"
 	"tally/server"
-	"tally/storage"
 )
 
 // TestServiceManagerIsNotified: a node tells systemd when it is ready and when it stops.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"tally/internal/objstore"
+	"tally/internal/backup/objstore"
 	"tally/server"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/pflag"
 
-	"tally/internal/stall"
+	"tally/internal/system/stall"
 	"tally/server"
 )
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"tally/identity"
+	"tally/internal/access/identity"
 	"tally/internal/testkit/await"
 )
 

@@ -107,7 +107,7 @@ func TestPlannedMachineFollowsFromDefaults(t *testing.T) {
 	groupBytes := tableIn(t, benchmarksPage, "entry").figure(t, "a group with one counter", 0)
 	writeSeconds := tableIn(t, benchmarksPage, "how a write is sent").figure(t, "in its own request", 0)
 
-	snapshots := constantIn(t, "storage/snapshotfiles.go", "snapshotsRetained = %") + 1 // one is being written
+	snapshots := constantIn(t, "internal/replication/storage/snapshotfiles.go", "snapshotsRetained = %") + 1 // one is being written
 	logs := tableIn(t, tuningPage, "situation").figure(t, "while a follower receives a snapshot", 0)
 	reserves := constantIn(t, alertRules, "% * tally_cluster_disk_reserve_bytes")
 	snapshotBytes := groups * example.figure(t, "snapshot size per group", 0)

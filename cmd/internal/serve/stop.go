@@ -8,7 +8,7 @@ import (
 	"io"
 	"time"
 
-	"tally/internal/stall"
+	"tally/internal/system/stall"
 	"tally/server"
 )
 

@@ -19,9 +19,9 @@ import (
 	"time"
 
 	"tally/client"
-	"tally/identity"
-	"tally/internal/certs"
+	"tally/internal/access/identity"
 	"tally/internal/launch"
+	"tally/internal/system/certs"
 	"tally/internal/testkit/await"
 	"tally/internal/testkit/need"
 )

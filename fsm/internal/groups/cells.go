@@ -5,7 +5,7 @@ import (
 	"sort"
 
 	"tally/counter"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 // Cell is one counter, unpacked.

@@ -8,7 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"tally/counter"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 // Group holds the counters of one group. It is immutable: a change creates a new one. So it can

@@ -11,7 +11,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm/internal/sorted"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 // Loader loads the sections of groups on all processors. A section has only a few shards, so

@@ -3,7 +3,7 @@ package groups
 import (
 	"github.com/cespare/xxhash/v2"
 
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 // A shape is a sorted list of unique keys, plus a record of which counters have an expiry. Groups

@@ -11,7 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"tally/fsm/internal/sorted"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 // shardCount is the number of tables that hold the groups. Changes wait while one table grows, or is

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"tally/fsm/internal/sorted"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 // change adds or removes a counter of a group.

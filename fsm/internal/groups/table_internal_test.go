@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 // TestTableAgainstAMap has few different tags, so that groups collide, also across the end.

@@ -2,8 +2,8 @@ package decode
 
 import (
 	"tally/counter"
-	"tally/internal/opjson"
-	"tally/service"
+	"tally/internal/access/service"
+	"tally/internal/encoding/opjson"
 )
 
 // operationBytes is the size of a short operation in JSON. BatchBody uses it to estimate the number

@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"tally/counter"
-	"tally/internal/opjson"
-	"tally/service"
+	"tally/internal/access/service"
+	"tally/internal/encoding/opjson"
 )
 
 // changeBytes is the size of a short change with an idempotency key, in JSON.

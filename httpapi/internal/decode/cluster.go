@@ -7,7 +7,7 @@ import (
 	"unicode"
 
 	"tally/counter"
-	"tally/internal/hint"
+	"tally/internal/encoding/hint"
 )
 
 // peerAddrBytesMax is the longest peer address: a DNS name has at most 253 bytes.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"tally/counter"
-	"tally/internal/hint"
+	"tally/internal/encoding/hint"
 )
 
 // CheckContentType returns an error unless the headers declare the body as plain JSON.

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"tally/counter"
-	"tally/internal/hint"
-	"tally/internal/opjson"
-	"tally/internal/query"
+	"tally/internal/encoding/hint"
+	"tally/internal/encoding/opjson"
+	"tally/internal/state/query"
 )
 
 // QueryBody reads {"user": "ann", "reads": [...]}. An error in a part names its index. Decoding

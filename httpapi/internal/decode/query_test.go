@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"tally/counter"
-	"tally/internal/query"
+	"tally/internal/state/query"
 )
 
 // FuzzQueryBody: a body is refused as the client's mistake, or has parts that the state machine can read.

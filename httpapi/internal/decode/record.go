@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"tally/counter"
-	"tally/internal/opjson"
+	"tally/internal/encoding/opjson"
 )
 
 // A record is an object with a fixed list of fields. The bodies of frequent requests use Object and

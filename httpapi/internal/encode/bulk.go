@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"tally/counter"
-	"tally/internal/opjson"
+	"tally/internal/encoding/opjson"
 )
 
 // The result of a change in a bulk is the reply to its batch, or {"error"}. Fields replace the

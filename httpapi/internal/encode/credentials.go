@@ -5,7 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 
-	"tally/internal/opjson"
+	"tally/internal/encoding/opjson"
 )
 
 const credentialsHashBytes = 16

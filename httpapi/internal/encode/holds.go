@@ -2,7 +2,7 @@ package encode
 
 import (
 	"tally/counter"
-	"tally/internal/opjson"
+	"tally/internal/encoding/opjson"
 )
 
 // AppendHolds appends {"group","revision","holds","next"}. "next" is absent if there are no more.

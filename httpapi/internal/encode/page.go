@@ -5,7 +5,7 @@ package encode
 import (
 	"encoding/base64"
 
-	"tally/internal/opjson"
+	"tally/internal/encoding/opjson"
 )
 
 // AppendNext appends "next" with the cursor of the next page, if there is more. The cursor is in

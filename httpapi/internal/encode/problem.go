@@ -4,7 +4,7 @@ import (
 	"strconv"
 
 	"tally/counter"
-	"tally/internal/opjson"
+	"tally/internal/encoding/opjson"
 )
 
 // problemTypePrefix, followed by the error code, forms a problem's "type" (RFC 9457, 3.1.1). It is

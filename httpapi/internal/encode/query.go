@@ -2,8 +2,8 @@ package encode
 
 import (
 	"tally/counter"
-	"tally/internal/opjson"
-	"tally/internal/query"
+	"tally/internal/encoding/opjson"
+	"tally/internal/state/query"
 )
 
 // AppendResult appends the result of a part: the reply to its single read, without the newline.

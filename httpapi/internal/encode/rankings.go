@@ -2,7 +2,7 @@ package encode
 
 import (
 	"tally/counter"
-	"tally/internal/opjson"
+	"tally/internal/encoding/opjson"
 )
 
 // AppendDeclaration appends {"name","prefix","key" without the closing brace.

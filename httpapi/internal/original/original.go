@@ -10,9 +10,9 @@ import (
 
 	"tally/counter"
 	"tally/httpapi/internal/decode"
-	"tally/identity"
-	"tally/internal/hint"
-	"tally/internal/opjson"
+	"tally/internal/access/identity"
+	"tally/internal/encoding/hint"
+	"tally/internal/encoding/opjson"
 )
 
 // Call is a request of an admitted caller.

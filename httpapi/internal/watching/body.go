@@ -3,9 +3,9 @@ package watching
 import (
 	"tally/counter"
 	"tally/httpapi/internal/decode"
-	"tally/internal/hint"
-	"tally/internal/opjson"
-	"tally/watch"
+	"tally/internal/encoding/hint"
+	"tally/internal/encoding/opjson"
+	"tally/internal/events/watch"
 )
 
 // watchGroupsMax is how many groups one request can watch.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"tally/watch"
+	"tally/internal/events/watch"
 )
 
 // The cursor of a multi-group watch holds a revision and a list of "checks": hashes that identify

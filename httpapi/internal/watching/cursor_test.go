@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"tally/watch"
+	"tally/internal/events/watch"
 )
 
 // selectionsOf returns n selections with numbered groups, starting with first.

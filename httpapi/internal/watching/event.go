@@ -2,8 +2,8 @@ package watching
 
 import (
 	"tally/counter"
-	"tally/internal/opjson"
-	"tally/watch"
+	"tally/internal/encoding/opjson"
+	"tally/internal/events/watch"
 )
 
 // AppendEvents appends events, separated by commas.

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/internal/live"
-	"tally/service"
-	"tally/watch"
+	"tally/internal/access/service"
+	"tally/internal/events/live"
+	"tally/internal/events/watch"
 )
 
 // events is the source of a watch. There can be many thousands of watches, so each holds as little as

@@ -11,8 +11,8 @@ import (
 
 	"tally/counter"
 	"tally/httpapi/internal/decode"
-	"tally/internal/hint"
-	"tally/internal/opjson"
+	"tally/internal/encoding/hint"
+	"tally/internal/encoding/opjson"
 )
 
 var (

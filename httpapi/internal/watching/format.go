@@ -10,10 +10,10 @@ import (
 
 	"tally/counter"
 	"tally/httpapi/internal/encode"
-	"tally/internal/hint"
-	"tally/internal/opjson"
-	"tally/service"
-	"tally/watch"
+	"tally/internal/access/service"
+	"tally/internal/encoding/hint"
+	"tally/internal/encoding/opjson"
+	"tally/internal/events/watch"
 )
 
 // watchFormat is the part of a reply that depends on what is watched. A watch of one group

@@ -8,10 +8,10 @@ import (
 	"tally/counter"
 	"tally/httpapi/internal/decode"
 	"tally/httpapi/internal/encode"
-	"tally/identity"
-	"tally/internal/live"
-	"tally/internal/query"
-	"tally/service"
+	"tally/internal/access/identity"
+	"tally/internal/access/service"
+	"tally/internal/events/live"
+	"tally/internal/state/query"
 )
 
 // Form says how the replies to a live query look.

@@ -3,7 +3,7 @@ package watching
 import (
 	"time"
 
-	"tally/internal/bucket"
+	"tally/internal/overload/bucket"
 )
 
 // paceBurst is how many replies may follow each other without delay after a quiet time.

@@ -8,7 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"tally/counter"
-	"tally/internal/hint"
+	"tally/internal/encoding/hint"
 )
 
 // position is the point at which a watch resumes: a revision and a cluster tag, written as

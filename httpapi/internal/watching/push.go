@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/internal/nonblock"
+	"tally/internal/system/nonblock"
 )
 
 // A pushStream is the stream of a live query on a wire.

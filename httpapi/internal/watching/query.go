@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/internal/hint"
-	"tally/internal/timetext"
-	"tally/watch"
+	"tally/internal/encoding/hint"
+	"tally/internal/encoding/timetext"
+	"tally/internal/events/watch"
 )
 
 // Query holds the query parameters that only watches have.

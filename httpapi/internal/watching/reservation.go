@@ -2,7 +2,7 @@ package watching
 
 import (
 	"tally/counter"
-	"tally/service"
+	"tally/internal/access/service"
 )
 
 // A reservation is what a large message has taken of the budget of bodies. That of a small message is

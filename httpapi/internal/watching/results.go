@@ -10,9 +10,9 @@ import (
 
 	"tally/counter"
 	"tally/httpapi/internal/encode"
-	"tally/internal/live"
-	"tally/internal/opjson"
-	"tally/service"
+	"tally/internal/access/service"
+	"tally/internal/encoding/opjson"
+	"tally/internal/events/live"
 )
 
 // results encodes the values of a live query. It copies them from where all viewers share them.

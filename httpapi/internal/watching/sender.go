@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/counter"
-	"tally/internal/query"
+	"tally/internal/state/query"
 )
 
 // A sender writes the results of a live query to a stream or a socket. It has no goroutine and no

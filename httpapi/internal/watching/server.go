@@ -22,9 +22,9 @@ import (
 
 	"tally/httpapi/internal/decode"
 	"tally/httpapi/internal/encode"
-	"tally/identity"
-	"tally/internal/metric"
-	"tally/service"
+	"tally/internal/access/identity"
+	"tally/internal/access/service"
+	"tally/internal/monitoring/metric"
 )
 
 // Server is what all watches of a node share. Set the exported fields, which httpapi.Config

@@ -12,7 +12,7 @@ import (
 	"github.com/gobwas/ws"
 
 	"tally/counter"
-	"tally/service"
+	"tally/internal/access/service"
 )
 
 // Limits of a socket. socketreader.go has those of the client's messages.

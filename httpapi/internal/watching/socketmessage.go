@@ -13,9 +13,9 @@ import (
 	"tally/counter"
 	"tally/httpapi/internal/decode"
 	"tally/httpapi/internal/encode"
-	"tally/internal/hint"
-	"tally/internal/opjson"
-	"tally/service"
+	"tally/internal/access/service"
+	"tally/internal/encoding/hint"
+	"tally/internal/encoding/opjson"
 )
 
 // subscriptionIDMax is the largest integer that is exact in JavaScript.

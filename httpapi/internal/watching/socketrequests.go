@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/service"
+	"tally/internal/access/service"
 )
 
 // requestsMax is how many requests of a socket can be unanswered.

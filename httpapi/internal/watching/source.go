@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/service"
+	"tally/internal/access/service"
 )
 
 // A source is what is sent to a client. It knows nothing of what carries it. One goroutine uses it.

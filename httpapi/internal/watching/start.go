@@ -10,10 +10,10 @@ import (
 	"tally/counter"
 	"tally/httpapi/internal/decode"
 	"tally/httpapi/internal/encode"
-	"tally/identity"
-	"tally/internal/nonblock"
-	"tally/service"
-	"tally/watch"
+	"tally/internal/access/identity"
+	"tally/internal/access/service"
+	"tally/internal/events/watch"
+	"tally/internal/system/nonblock"
 )
 
 // Call is a request to watch. Its methods return a nil Replier for HEAD.

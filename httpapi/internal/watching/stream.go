@@ -7,7 +7,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi/internal/encode"
-	"tally/service"
+	"tally/internal/access/service"
 )
 
 // sse is the framing of a stream: server-sent events (WHATWG HTML, section 9.2).

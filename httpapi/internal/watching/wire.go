@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"tally/httpapi/internal/encode"
-	"tally/internal/connlimit"
-	"tally/internal/nonblock"
+	"tally/internal/overload/connlimit"
+	"tally/internal/system/nonblock"
 )
 
 // A wire is a connection that was taken from net/http, and is written without waiting. So the rounds

@@ -5,7 +5,7 @@ import (
 	"context"
 	"sync/atomic"
 
-	"tally/internal/admission"
+	"tally/internal/overload/admission"
 )
 
 // WithMemory returns a controller, and a function that sets whether its memory is full.

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"net"
 
+	"tally/internal/replication/peer"
 	"tally/internal/testkit/pipenet"
-	"tally/peer"
 )
 
 // processNetwork is the network of one process. After the process has ended, it can neither dial

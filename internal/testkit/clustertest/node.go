@@ -10,10 +10,10 @@ import (
 
 	"tally/cluster"
 	"tally/fsm"
-	"tally/internal/certs"
+	"tally/internal/replication/storage"
+	"tally/internal/system/certs"
 	"tally/internal/testkit/memdisk"
 	"tally/server"
-	"tally/storage"
 )
 
 // Node is a machine with a disk. It can run one process at a time, and outlives its processes.

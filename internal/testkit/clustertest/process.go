@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/memdisk"
 	"tally/server"
-	"tally/storage"
 )
 
 // process is one run of a node.

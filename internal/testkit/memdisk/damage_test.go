@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/memdisk"
-	"tally/storage"
 )
 
 // TestKill: the end of a process loses no writes, and its stores no longer reach the disk.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"tally/storage"
+	"tally/internal/replication/storage"
 )
 
 // Disk is the disk of one machine. Its methods may be called at any time, from any goroutine.

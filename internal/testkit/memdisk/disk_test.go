@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/memdisk"
-	"tally/storage"
 )
 
 func logs(first, last uint64) []*raft.Log {

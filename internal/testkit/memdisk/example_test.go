@@ -5,8 +5,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/memdisk"
-	"tally/storage"
 )
 
 func Example() {

@@ -3,7 +3,7 @@ package memdisk
 import (
 	"time"
 
-	"tally/storage"
+	"tally/internal/replication/storage"
 )
 
 // Fault describes how calls of one operation misbehave. Its effects can be combined.

@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"tally/storage"
+	"tally/internal/replication/storage"
 )
 
 // The operations on the files of the history, for Inject and Calls.

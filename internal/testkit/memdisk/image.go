@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"tally/storage"
+	"tally/internal/replication/storage"
 )
 
 // file is one file of the disk. Guarded by Disk.mu.

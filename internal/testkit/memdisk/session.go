@@ -1,7 +1,7 @@
 package memdisk
 
 import (
-	"tally/storage"
+	"tally/internal/replication/storage"
 )
 
 // session is the disk as one process sees it. After the session has ended, its writes no

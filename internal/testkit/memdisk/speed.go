@@ -3,7 +3,7 @@ package memdisk
 import (
 	"time"
 
-	"tally/storage"
+	"tally/internal/replication/storage"
 )
 
 // syncsOf returns how many syncs in a row an operation takes on a real disk.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"tally/internal/replication/storage"
 	"tally/internal/testkit/memdisk"
-	"tally/storage"
 )
 
 func TestSyncTime(t *testing.T) {

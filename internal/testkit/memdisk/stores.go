@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"tally/storage"
+	"tally/internal/replication/storage"
 )
 
 // logStore is the log of a session.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"tally/internal/replication/peer"
 	"tally/internal/testkit/pipenet"
-	"tally/peer"
 )
 
 // Echo is a method of every port. It replies with the payload of the call.

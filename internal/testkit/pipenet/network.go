@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"tally/peer"
+	"tally/internal/replication/peer"
 )
 
 // Network connects hosts. With testing/synctest, call New inside the bubble.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"tally/jepsen-lite/history"
-	"tally/jepsen-lite/proc"
+	"tally/jepsen-lite/internal/proc"
 )
 
 const (

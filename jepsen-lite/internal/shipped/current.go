@@ -10,7 +10,7 @@ import (
 
 	"tally/client"
 	"tally/jepsen-lite/history"
-	"tally/jepsen-lite/proc"
+	"tally/jepsen-lite/internal/proc"
 )
 
 const (

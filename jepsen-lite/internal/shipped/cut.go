@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"tally/jepsen-lite/proc"
+	"tally/jepsen-lite/internal/proc"
 )
 
 // cutSocket is the transport of a client whose sockets relay.mjs cuts.

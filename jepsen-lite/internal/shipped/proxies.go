@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"tally/internal/launch"
-	"tally/internal/readyz"
+	"tally/internal/launch/readyz"
 )
 
 // proxyTimeout limits the start and the end of a proxy.

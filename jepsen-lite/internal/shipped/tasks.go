@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"tally/jepsen-lite/history"
-	"tally/jepsen-lite/proc"
+	"tally/jepsen-lite/internal/proc"
 )
 
 // user is a client with its place in the run.

@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 
 	"tally/counter"
-	"tally/internal/hint"
-	"tally/internal/timetext"
+	"tally/internal/encoding/hint"
+	"tally/internal/encoding/timetext"
 )
 
 // exactDigitsMax is how many digits a spreadsheet keeps of a number.

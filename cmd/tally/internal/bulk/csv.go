@@ -9,8 +9,8 @@ import (
 	"unicode"
 
 	"tally/counter"
-	"tally/internal/hint"
-	"tally/internal/textfile"
+	"tally/internal/encoding/hint"
+	"tally/internal/encoding/textfile"
 )
 
 // TitleLinesMax is how many lines with text may come before the header.

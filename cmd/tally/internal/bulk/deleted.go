@@ -8,7 +8,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
-	"tally/internal/hint"
+	"tally/internal/encoding/hint"
 )
 
 // Deleted collects groups from a replay, each as it was just before it was deleted. No single revision

@@ -12,8 +12,8 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"tally/counter"
-	"tally/internal/hint"
-	"tally/internal/textfile"
+	"tally/internal/encoding/hint"
+	"tally/internal/encoding/textfile"
 )
 
 // ignoredShownMax is how many unknown fields get a note.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"tally/internal/hint"
+	"tally/internal/encoding/hint"
 )
 
 // Names says how the cells of CSV stand for groups, keys and users.

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"tally/counter"
-	"tally/internal/hint"
+	"tally/internal/encoding/hint"
 )
 
 // Row is one counter, or one user's contribution to it.

@@ -12,7 +12,7 @@ import (
 
 	"tally/client"
 	"tally/internal/launch"
-	"tally/internal/readyz"
+	"tally/internal/launch/readyz"
 )
 
 // nodesCount is the smallest number of nodes that survives the loss of one.

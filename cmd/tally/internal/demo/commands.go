@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"tally/internal/timetext"
+	"tally/internal/encoding/timetext"
 )
 
 const commandHelp = "kill, pause, resume, start or lead with a node (n1, n2, n3) or \"leader\"; check; wait 2s; quit"

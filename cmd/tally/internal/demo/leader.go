@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"time"
 
-	"tally/internal/readyz"
+	"tally/internal/launch/readyz"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 
 	"tally/cluster"
 	"tally/fsm"
-	"tally/storage"
+	"tally/internal/replication/storage"
 )
 
 // directory is the content of an old data directory.

@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"tally/fsm"
-	"tally/storage"
+	"tally/internal/replication/storage"
 )
 
 // file is an old log or stable.bolt.

@@ -26,8 +26,8 @@ import (
 	"tally/cluster"
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/replication/storage"
 	"tally/server"
-	"tally/storage"
 )
 
 // OldFilesDir is the directory inside the data directory that has the old files afterwards.

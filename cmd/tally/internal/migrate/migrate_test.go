@@ -21,8 +21,8 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/replication/storage"
 	"tally/server"
-	"tally/storage"
 )
 
 // answers are the replies of the old node to the changes in testdata, by their log entries.

@@ -10,7 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"tally/fsm"
-	"tally/internal/wire"
+	"tally/internal/encoding/wire"
 )
 
 // oldFormat stands for an old snapshot where a level is expected. It has the layout in

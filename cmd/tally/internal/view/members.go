@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"tally/counter"
-	"tally/internal/health"
+	"tally/internal/monitoring/health"
 )
 
 // MembersHeader returns the headings of MemberRows.

@@ -9,7 +9,7 @@ import { Visitor } from './visitor.js'
  * Defines the elements, unless another copy of the script has.
  *
  * @param {string} url of the node
- * @param {{needsTokens: boolean, likesCreateCounters: boolean}} settings of the node: see internal/tallyjs
+ * @param {{needsTokens: boolean, likesCreateCounters: boolean}} settings of the node: see httpapi/internal/tallyjs
  */
 export function define(url, { needsTokens, likesCreateCounters }) {
   if (customElements.get('tally-like')) return
