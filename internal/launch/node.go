@@ -1,5 +1,6 @@
 // Package launch starts and stops programs as child processes, and clusters of nodes on this
-// machine. The demo, the benchmarks and the tests use it.
+// machine. The demo, the benchmarks and the tests use it, together with the packages below it, which
+// wait for such nodes and send load to them. None of them may import the product's other packages.
 package launch
 
 import (

@@ -13,8 +13,9 @@ import (
 	"testing"
 )
 
-// rule says what the packages in a folder may import, in addition to the standard library
-// and to packages in the same folder. The words are folders of this repository, and:
+// rule says what the packages in a folder may import, in addition to the standard library and to
+// packages in the same folder. The words are folders of this repository, without a leading
+// "internal/", and:
 //
 //	raft     hashicorp/raft with its log stores
 //	echo     labstack/echo
@@ -23,99 +24,51 @@ type rule struct{ folder, imports string }
 
 // rules has lower layers first. The first rule that matches a package applies.
 func rules() []rule {
-	const parts = "counter fsm internal/replication/storage internal/replication/peer internal/replication/rafttransport internal/overload/ratelimit cluster internal/events/watch internal/access/identity internal/access/service httpapi internal/redisapi"
-	const clusterBase = "counter fsm internal/replication/peer raft modules cluster/internal/raftnode cluster/internal/message"
+	const base = "modules counter encoding monitoring system overload state"
+	const node = base + " raft replication fsm events backup cluster access httpapi redisapi"
 	return []rule{
-		{"internal/encoding/timetext", ""},
-		{"counter", "internal/encoding/timetext"},
-		{"internal/state/arithmetic", "counter"},
-		{"internal/monitoring/health", "counter"},
-		{"internal/state/query", "counter modules internal/encoding/wire"},
-		{"internal/events/live", "counter modules internal/overload/admission internal/state/query"},
-		{"internal/system/nonblock", ""},
-		{"internal/system/hangup", "modules"},
-		{"internal/monitoring/inspect", "counter"},
-		{"internal/state/quota", "counter internal/monitoring/inspect"},
-		{"internal/monitoring/traffic", "counter"},
-		{"fsm", "counter internal/state/arithmetic raft modules internal/state/query internal/encoding/wire internal/monitoring/inspect internal/state/quota"},
-		{"internal/replication/logentry", "raft"},
-		{"internal/system/filemode", ""},
-		{"internal/encoding/textfile", "modules"},
-		{"internal/monitoring/metric", "modules"},
-		{"internal/encoding/wire", ""},
-		{"internal/replication/deadline", ""},
-		{"internal/state/draft", "counter internal/state/arithmetic"},
-		{"internal/overload/connlimit", "modules internal/overload/admission"},
-		{"internal/overload/admission", "counter modules internal/monitoring/metric"},
-		{"internal/replication/storage", "raft modules internal/replication/logentry internal/system/filemode internal/monitoring/metric"},
-		{"internal/events/packed", "counter internal/encoding/wire"},
-		{"internal/events/history", "counter internal/replication/storage modules internal/replication/deadline internal/monitoring/metric internal/events/packed internal/encoding/wire"},
-		{"internal/system/stall", ""},
-		{"internal/backup/objstore", "modules internal/system/stall"},
-		{"internal/backup/archive", "counter fsm raft modules internal/backup/objstore internal/replication/logentry internal/monitoring/metric internal/encoding/timetext"},
-		{"internal/system/tlsfiles", "modules internal/system/filemode internal/monitoring/metric internal/system/stall internal/encoding/textfile"},
-		{"internal/replication/peer", "modules internal/replication/deadline internal/system/tlsfiles internal/overload/connlimit internal/encoding/wire internal/monitoring/metric"},
-		{"internal/replication/rafttransport", "internal/replication/peer raft modules internal/replication/deadline internal/replication/logentry internal/encoding/wire"},
-		{"internal/overload/ratelimit", ""},
-		{"cluster/internal/asynclog", "raft"},
-		{"cluster/internal/raftnode", "counter fsm raft internal/replication/deadline"},
-		{"cluster/internal/logtime", "counter modules"},
-		{"cluster/internal/limits", "counter internal/overload/ratelimit modules"},
-		{"cluster/internal/message", "counter fsm internal/replication/peer internal/encoding/wire internal/state/draft cluster/internal/limits"},
-		{"cluster/internal/reads", clusterBase + " internal/overload/admission cluster/internal/limits"},
-		{"cluster/internal/writes", clusterBase + " internal/overload/admission internal/state/quota cluster/internal/limits cluster/internal/logtime"},
-		{"cluster/internal/transactions", clusterBase + " internal/state/draft cluster/internal/logtime cluster/internal/writes"},
-		{"cluster/internal/olddata", clusterBase + " internal/replication/storage"},
-		{"cluster/internal/status", clusterBase + " cluster/internal/logtime"},
-		{"cluster/internal/compaction", clusterBase + " internal/replication/storage cluster/internal/status"},
-		{"cluster/internal/members", clusterBase + " internal/replication/storage cluster/internal/olddata cluster/internal/status"},
-		{"cluster", "internal/overload/admission counter fsm internal/replication/storage internal/replication/peer internal/replication/rafttransport internal/overload/ratelimit raft modules internal/system/hangup internal/replication/deadline internal/state/query internal/system/tlsfiles internal/encoding/wire internal/monitoring/metric internal/state/draft internal/monitoring/inspect internal/state/quota"},
-		{"internal/events/watch", "counter modules internal/overload/admission internal/events/live internal/events/packed internal/state/query internal/encoding/wire"},
-		{"internal/access/identity", "counter modules internal/encoding/timetext internal/system/filemode internal/encoding/textfile"},
-		{"internal/encoding/hint", ""},
-		{"internal/encoding/opjson", "counter modules internal/encoding/hint"},
-		{"internal/access/backend", "counter internal/events/watch modules internal/state/query internal/state/draft"},
-		{"internal/overload/cpushare", ""},
-		{"internal/overload/bucket", ""},
-		{"internal/access/service", "counter internal/access/identity internal/events/watch modules internal/overload/admission internal/overload/bucket internal/overload/cpushare internal/access/backend internal/state/query internal/events/live internal/encoding/hint internal/state/draft internal/monitoring/traffic"},
+		{"encoding/timetext", ""},
+		{"counter", "encoding/timetext"},
+		{"encoding", "modules counter"},
+		{"monitoring", "modules counter"},
+		{"system", "modules counter encoding monitoring"},
+		{"overload", "modules counter monitoring"},
+		{"state", "modules counter encoding monitoring"},
+		{"replication", "modules raft encoding monitoring system overload"},
+		{"fsm", "modules raft counter encoding monitoring/inspect state"},
+		{"events", "modules counter encoding monitoring overload state replication"},
+		{"backup", "modules raft counter encoding monitoring system replication fsm"},
+		{"cluster", base + " raft replication fsm"},
+		{"access", base + " events"},
 		{"docs", ""},
 		{"sdk", ""},
 		{"console", "sdk"},
-		{"httpapi/internal/tallyjs/bundle", "modules"},
-		{"httpapi/internal/tallyjs", "modules"},
-		{"httpapi", "counter internal/access/identity internal/events/watch internal/access/service internal/overload/admission internal/overload/bucket internal/access/backend docs console httpapi/internal/tallyjs echo modules internal/encoding/opjson internal/state/query internal/events/live internal/system/nonblock internal/encoding/hint internal/system/tlsfiles internal/overload/connlimit internal/monitoring/metric internal/encoding/textfile internal/encoding/timetext internal/monitoring/inspect internal/monitoring/traffic"},
-		{"internal/redisapi", "counter internal/access/identity internal/access/service internal/overload/admission internal/access/backend modules internal/state/arithmetic internal/overload/connlimit internal/state/draft internal/system/hangup internal/system/nonblock internal/encoding/hint internal/encoding/wire internal/monitoring/traffic internal/overload/bucket"},
-		{"server/servertest", "server client counter"},
-		{"server", parts + " internal/monitoring/health raft modules internal/replication/deadline internal/system/nonblock internal/overload/admission internal/overload/cpushare internal/access/backend internal/backup/archive internal/backup/objstore internal/system/stall internal/events/history internal/monitoring/metric internal/system/tlsfiles internal/overload/connlimit internal/monitoring/inspect internal/system/filemode internal/monitoring/traffic internal/state/quota"},
-		{"client", "counter modules internal/encoding/opjson internal/encoding/textfile internal/monitoring/inspect"},
-		{"cmd/tally/internal/migrate", "counter fsm internal/replication/storage cluster server internal/encoding/wire raft modules"},
-		{"cmd/tally/internal/bulk", "counter fsm client raft modules internal/encoding/opjson internal/encoding/textfile internal/encoding/hint internal/encoding/timetext"},
-		{"cmd", "counter fsm internal/replication/storage client internal/monitoring/health internal/encoding/opjson internal/access/identity server internal/backup/archive internal/backup/objstore internal/system/stall internal/system/certs internal/launch internal/launch/load internal/launch/readyz internal/system/tlsfiles modules internal/encoding/textfile internal/encoding/hint internal/encoding/timetext internal/monitoring/inspect internal/system/filemode"},
+		{"httpapi", base + " echo events access docs console"},
+		{"redisapi", base + " access"},
+		{"client", "modules counter encoding monitoring/inspect"},
+		{"server/servertest", "counter client server"},
+		{"server", node},
+		{"launch", "modules"},
+		{"cmd/tally/internal/migrate", base + " raft replication fsm cluster server"},
+		{"cmd", base + " raft replication/storage fsm backup access/identity client server launch"},
 
-		// Not in the node.
-		{"internal/system/certs", "counter"},
-		{"internal/launch/load", "modules"},
-		{"internal/launch/readyz", ""},
-		{"internal/launch", "internal/launch/readyz"},
-		{"internal/testkit/admissiontest", "internal/overload/admission"},
-		{"internal/testkit/apidoc", "modules"},
-		{"internal/testkit/await", ""},
-		{"internal/testkit/backendtest", "counter"},
-		{"internal/testkit/s3test", ""},
-		{"internal/testkit/slowdisk", "modules"},
-		{"internal/testkit/need", ""},
-		{"internal/testkit/manual", ""},
-		{"internal/testkit/recipetest", "internal/testkit/manual"},
-		{"internal/testkit/metrictest", "modules"},
-		{"internal/testkit/pipenet", "internal/replication/peer"},
-		{"internal/testkit/peertest", "internal/replication/peer internal/testkit/pipenet modules"},
-		{"internal/testkit/memdisk", "internal/replication/storage raft"},
-		{"internal/testkit/clustertest", parts + " server internal/system/certs internal/testkit/pipenet internal/testkit/memdisk raft modules"},
-		{"jepsen-lite/internal/sim", parts + " server internal/testkit/clustertest internal/testkit/memdisk internal/testkit/pipenet jepsen-lite raft modules"},
-		{"jepsen-lite/internal/shipped", "counter client internal/launch internal/launch/readyz jepsen-lite"},
-		{"jepsen-lite", "counter fsm internal/system/certs internal/launch internal/launch/load internal/testkit/s3test internal/testkit/slowdisk raft modules"},
+		// Not in the product.
+		{"testkit", node + " server"},
+		{"jepsen-lite/internal/shipped", "counter client launch jepsen-lite/history jepsen-lite/internal/proc"},
+		{"jepsen-lite/internal/sim", node + " server testkit jepsen-lite"},
+		{"jepsen-lite", "modules raft counter system/certs fsm launch testkit"},
 		{"examples", "counter client"},
-		{"bench", "counter client internal/access/identity internal/system/certs internal/launch internal/launch/load internal/testkit/s3test internal/testkit/slowdisk modules"},
+		{"bench", "modules counter system/certs access/identity client launch testkit"},
+	}
+}
+
+func TestNoRuleAllowsAHigherLayer(t *testing.T) {
+	for i, lower := range rules() {
+		for _, higher := range rules()[i+1:] {
+			if !within(lower.folder, higher.folder) && !within(higher.folder, lower.folder) && lower.allows(higher.folder) {
+				t.Errorf("%s may import %s, which is in a higher layer", lower.folder, higher.folder)
+			}
+		}
 	}
 }
 
@@ -141,7 +94,7 @@ func TestPackagesImportOnlyWhatTheyMay(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		check(t, filepath.ToSlash(folder), pkg.Imports)
+		check(t, strings.TrimPrefix(filepath.ToSlash(folder), "internal/"), pkg.Imports)
 		return nil
 	})
 	if err != nil {
@@ -179,7 +132,7 @@ func wordOf(imported string) string {
 	folder, isHere := strings.CutPrefix(imported, "tally/")
 	switch {
 	case isHere:
-		return folder
+		return strings.TrimPrefix(folder, "internal/")
 	case !strings.Contains(first, "."):
 		return ""
 	case strings.HasPrefix(imported, "github.com/hashicorp/raft"):
