@@ -21,10 +21,11 @@ type Archive interface {
 }
 
 // Leading reports whether this node has opened the newest term in its state. Unlike Leader, that
-// stays true until the node applies the first commands of a successor, even after Close.
+// stays true until the node applies the first commands of a successor, even after Close. It is false
+// while the node refuses clients around a restore, or its series would look like the current one.
 func (n *Node) Leading() bool {
 	term := n.openedTerm.Load()
-	return term != 0 && term == n.machine.AppliedTermCommand()
+	return term != 0 && term == n.machine.AppliedTermCommand() && n.Refuse() == nil
 }
 
 // CatchUp waits until the state has everything that was committed before the call.

@@ -28,6 +28,7 @@ func TestWipedVoterDoesNotHelpToForget(t *testing.T) {
 		c.Heal()
 		n3.Start()
 		wantRefusal(t, n3, "remove n3 from the cluster, then join the node under a new ID")
+		wantRefusal(t, n3, "if you are restoring the cluster, stop all old nodes")
 		n3.Start() // again, as a process manager would
 		wantRefusal(t, n3, "remove n3 from the cluster")
 		time.Sleep(30 * time.Second)

@@ -84,9 +84,9 @@ func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
 }
 
 // Addresses returns what Cluster does, but only the IDs and URLs. It calls no other node.
-// A restored node that waits names no member, so that clients keep those of the old cluster.
+// While Refuse returns an error, it names no member, so that clients use those of the cluster that serves.
 func (n *Node) Addresses() counter.Cluster {
-	if state, _ := n.membership.Refusal(); state == counter.RestoreWaiting {
+	if n.Refuse() != nil {
 		return counter.Cluster{Node: n.config.NodeID}
 	}
 	cluster := counter.Cluster{ClusterID: n.identity.ClusterID(), Node: n.config.NodeID, Leader: n.Leader()}
@@ -160,11 +160,14 @@ func (n *Node) ID() string { return n.identity.ClusterID() }
 // Removed reports whether this node was removed from its cluster.
 func (n *Node) Removed() bool { return n.members.Removed() }
 
+// Refuse returns a definite error while this node serves no clients, because it was restored and waits
+// for the old cluster to stop, or because a restore has replaced its cluster. Otherwise it returns nil.
+func (n *Node) Refuse() *counter.Error { return n.membership.Refuse() }
+
 // Origin returns the ID of the cluster, and whether the cluster began with the data of another one;
-// see BeginCluster. The ID is "" until the node has data of the cluster, and while it waits for the old
-// cluster to stop, because clients would move to it.
+// see BeginCluster. The ID is "" until the node has data of the cluster.
 func (n *Node) Origin() (id string, restored bool) {
-	if state, _ := n.membership.Refusal(); n.raft.LastIndex() == 0 || state == counter.RestoreWaiting {
+	if n.raft.LastIndex() == 0 {
 		return "", false
 	}
 	return n.ID(), n.raft.IsRestored()

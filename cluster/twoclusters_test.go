@@ -29,8 +29,24 @@ func (d badDay) wantNoData(n *clustertest.Node, text string) {
 			d.t.Errorf("%s answers %s with %v", n.ID, path, reply)
 		}
 	}
+	d.wantNoNewClients(n)
 	if _, master, _ := n.Process().Cluster().RedisAddrs(); master != "" {
 		d.t.Errorf("%s sends Redis clients to %s", n.ID, master)
+	}
+}
+
+// wantNoNewClients checks that the node names no cluster, member or leader. A new client stays with the
+// first cluster that a response names, unless that response has a status of 500 or more.
+func (d badDay) wantNoNewClients(n *clustertest.Node) {
+	d.t.Helper()
+	for _, path := range []string{"/v1/nodes", "/v1/groups?limit=invalid", "/v1/groups"} {
+		reply := n.Do(http.MethodGet, path, "")
+		if header := reply.Header.Get("X-Tally-Cluster"); header != "" || strings.Contains(string(reply.Body), "http://") {
+			d.t.Errorf("%s answers %s as cluster %q with %s", n.ID, path, header, reply.Body)
+		}
+	}
+	if reply := n.Increase(group, key, 1); strings.Contains(string(reply.Body), "http://") {
+		d.t.Errorf("%s sends writers to a leader: %s", n.ID, reply.Body)
 	}
 }
 
@@ -41,9 +57,7 @@ func (d badDay) wantNoClients(waiting, old *clustertest.Node) {
 	if header := reply.Header.Get("X-Tally-Cluster"); reply.Code != counter.NoLeader || header != "" {
 		d.t.Errorf("a client of the old cluster receives %v from cluster %q", reply, header)
 	}
-	if nodes := waiting.Do(http.MethodGet, "/v1/nodes", ""); strings.Contains(string(nodes.Body), "http://") {
-		d.t.Errorf("%s advertises %s", waiting.ID, nodes.Body)
-	}
+	d.wantNoNewClients(waiting)
 	d.wantFinding(waiting, "restore_waiting", "stop the old nodes")
 }
 
@@ -117,7 +131,15 @@ func TestOldMajorityThatReturnsServesNothing(t *testing.T) {
 		for _, n := range old {
 			d.wantNoData(n, replaced)
 		}
-		d.wantFinding(old[0], "cluster_replaced", "to keep the old cluster")
+		for _, advice := range []string{"to keep the old cluster", "revisions go back", "are lost"} {
+			d.wantFinding(old[0], "cluster_replaced", advice)
+		}
+		for _, n := range []*clustertest.Node{old[1], restored} { // the clients of both clusters learn the reason
+			reply := old[0].DoWith(map[string]string{"X-Tally-Cluster": n.Status().ClusterID}, http.MethodGet, "/v1/groups", "")
+			if reply.Code != counter.NoLeader || !reply.Definite || !strings.Contains(reply.Detail, replaced) {
+				d.t.Errorf("a client of the cluster of %s receives %v", n.ID, reply)
+			}
+		}
 
 		// A restart of the new cluster is no chance for the old one.
 		restored.Crash()

@@ -33,10 +33,15 @@ func (h *Handler) knownOrigin() *origin {
 	return known
 }
 
-// admitCluster names the cluster in the reply, and refuses a request for another cluster.
+// admitCluster names the cluster in the reply, and refuses a request for another cluster. A node that
+// serves no clients around a restore names no cluster, because clients would choose it and stay with it.
 func (c *call) admitCluster() *counter.Error {
 	own := c.handler.knownOrigin()
-	if own != nil {
+	var refusal *counter.Error
+	if refuse := c.handler.config.Refuse; refuse != nil {
+		refusal = refuse()
+	}
+	if own != nil && refusal == nil {
 		c.w.Header()[clusterHeader] = own.header
 	}
 	for _, wanted := range c.r.Header[clusterHeader] {
@@ -44,6 +49,9 @@ func (c *call) admitCluster() *counter.Error {
 			return counter.Errorf(counter.NoLeader, "this node serves no cluster yet; use another node, or try again")
 		}
 		if wanted != own.id {
+			if refusal != nil {
+				return refusal
+			}
 			if own.restored && c.handler.service.Continues(wanted) { // the client may follow
 				c.w.Header().Set(clusterHeader, own.header[0]+" from "+wanted)
 			}

@@ -42,7 +42,8 @@ func (m *Membership) watchForSuccessor(ctx context.Context, looked func()) {
 			if heard.IsZero() {
 				m.refuseClients(fmt.Sprintf(`%s serves no clients, because a restore or recovery has replaced its cluster with that of %s at %s; `+
 					`to keep the new cluster, stop %[1]s and the other old nodes, and run "tally set-aside" for each; `+
-					`to keep the old cluster, do that for the nodes of the new one`, m.Raft.ID, hello.NodeID, address))
+					`to keep the old cluster, stop all nodes, set the new ones aside, and use "tally recover" on the old ones, or revisions go back for clients; `+
+					`either way, the writes that only the other cluster has are lost`, m.Raft.ID, hello.NodeID, address))
 			}
 			heard = time.Now()
 		}

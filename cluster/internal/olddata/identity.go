@@ -241,7 +241,7 @@ func (i *Identity) Admit(hello peer.Hello) error {
 		return nil
 	}
 	return fmt.Errorf("%s comes with another data directory than the one the cluster knows (incarnation %.8s, known %.8s): "+
-		"if another node has this ID, choose a new one; if %s has lost its data, it may have forgotten votes and changes: "+
+		"if you are restoring the cluster, stop all old nodes; if another node has this ID, choose a new one; if %s has lost its data, it may have forgotten votes and changes: "+
 		"remove %s from the cluster, then join the node under a new ID",
 		hello.NodeID, hello.Incarnation, member.Incarnation, hello.NodeID, hello.NodeID)
 }

@@ -89,7 +89,11 @@ func (l *Leadership) NoLeader(last *counter.Error) *counter.Error {
 	if detail == "" {
 		detail = last.Detail
 	}
-	return &counter.Error{Code: counter.NoLeader, Detail: detail, Leader: l.Leader(), RetryAfter: time.Second}
+	refusal := &counter.Error{Code: counter.NoLeader, Detail: detail, RetryAfter: time.Second}
+	if l.members.TwoClusters.Load() == nil { // otherwise the leader refuses clients too
+		refusal.Leader = l.Leader()
+	}
+	return refusal
 }
 
 // Retry repeats a request until it succeeds, is refused, or ctx ends. A definite refusal does not

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"tally/internal/backup/archive"
+	"tally/internal/testkit/clustertest"
 )
 
 func TestNewestSeries(t *testing.T) {
@@ -45,5 +46,41 @@ func TestNewestSeries(t *testing.T) {
 				t.Errorf("%s, in %d: %s is not listed last: %v", name, year, test.live.series, err)
 			}
 		}
+	}
+}
+
+// An upload would put the series of a cluster that serves nobody last in the list.
+func TestNodesThatServeNoClientsUploadNothing(t *testing.T) {
+	for name, oldNodesRun := range map[string]bool{"a restored node waits": true, "replaced nodes return": false} {
+		t.Run(name, func(t *testing.T) {
+			store := newMemory()
+			clustertest.Run(t, options(3, store), func(t *testing.T, c *clustertest.Cluster) {
+				recovered, old := c.Node("n1"), c.Nodes()[1:]
+				like(t, recovered)
+				live := settle(c)
+				if !oldNodesRun {
+					old[0].Crash()
+					old[1].Crash()
+				}
+				recovered.Recover()
+				recovered.Start()
+				if !oldNodesRun {
+					c.WaitFor("the end of the wait", func() bool { return recovered.Increase("post", "likes", 1).OK() })
+					live = settle(c)
+					old[0].Start()
+					old[1].Start()
+				}
+				time.Sleep(time.Minute) // virtual time
+				if got, _, err := archive.Newest(t.Context(), store); got != live || err != nil {
+					t.Errorf("the last series is %s, %v; want %s", got, err, live)
+				}
+
+				recovered.Crash()
+				c.WaitFor("the old cluster to serve", func() bool { return old[0].Increase("post", "likes", 1).OK() })
+				if series := settle(c); series != old[0].Status().ClusterID {
+					t.Errorf("the old cluster continues in series %s", series)
+				}
+			})
+		})
 	}
 }

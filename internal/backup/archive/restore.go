@@ -46,7 +46,7 @@ func (r *reader) readState(ctx context.Context, until Until) (*State, error) {
 		for _, s := range all {
 			text += "\n" + s.name + s.describeRanges()
 		}
-		return nil, fmt.Errorf("the archive has %d series; choose one by adding /SERIES to its location (the newest is listed last):%s", len(all), text)
+		return nil, fmt.Errorf("the archive has %d series; choose one by adding /SERIES to its location (check the times and revisions, because the last series may belong to an abandoned cluster):%s", len(all), text)
 	}
 	r.series = all[0]
 	until, warning := until.resolve(r.series, time.Now())

@@ -38,7 +38,7 @@ const (
 // Node is the member of the cluster that runs a Writer.
 type Node interface {
 	// Leading reports whether this node has opened the newest term in its state. That stays true if
-	// the node is cut off or closed.
+	// the node is cut off or closed. It is false while the node serves no clients around a restore.
 	Leading() bool
 	// CatchUp waits until the state has everything that was committed before the call.
 	CatchUp(ctx context.Context) error
