@@ -69,7 +69,8 @@ function showSummary({ members, leader, level, levelHeld, node, archive, notRead
   const [, memory] = worst(share)
   const [fullest, disk] = worst(({ diskFreeBytes, diskReserveBytes }) => diskReserveBytes - diskFreeBytes)
   const [busiest, { viewers: most = 0 }] = worst(({ viewers = 0 }) => viewers)
-  tile('#viewers', format([...reports.values()].reduce((sum, { viewers = 0 }) => sum + viewers, 0)), most ? `${format(most)} on ${busiest}` : 'on all nodes')
+  const where = reports.size < members.length ? `on ${reports.size} of ${members.length} nodes` : most ? `${format(most)} on ${busiest}` : 'on all nodes'
+  tile('#viewers', format([...reports.values()].reduce((sum, { viewers = 0 }) => sum + viewers, 0)), where)
   tile('#disk', formatBytes(disk.diskFreeBytes), `on ${fullest} · reserve ${formatBytes(disk.diskReserveBytes)}`)
   // After a restart, a node applies its log only when there is a leader. Until then, it looks empty.
   if (notReady) return ['#total', '#memory'].forEach((id) => tile(id, 'Not known yet', `${node} is not ready`))

@@ -571,6 +571,7 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await cluster.run('kill', 'n2')
       await page.getByText(`${new URL(n3).host} is not ready`).waitFor()
       await page.locator('#group', { hasText: /These values may be old.*9,999/s }).waitFor()
+      await page.locator('#viewers', { hasText: 'on 1 of 3 nodes' }).waitFor()
       await page.getByRole('button', { name: 'Increase likes' }).click()
       await page.getByText('Increase likes in outage is pending').waitFor()
       await page.evaluate("location.hash = 'behind'")
