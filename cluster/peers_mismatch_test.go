@@ -287,7 +287,7 @@ func TestAdviceNamesTheSurvivorWithTheNewestLog(t *testing.T) {
 		p.wipe(p.all[2:]...)
 		p.start(behind, p.all[2], p.all[3], p.all[4])
 		for _, n := range p.Running() {
-			p.waitSays(n, "leader", "to learn which that is, start or upgrade n2:9101")
+			p.waitSays(n, "leader", "to learn which that is, start n2:9101")
 		}
 		newest.Start()
 		for _, n := range p.all {

@@ -46,8 +46,8 @@ func TestGoClientBehindAProxyThatDecodesPaths(t *testing.T) {
 			t.Errorf("the ranking %s: %+v, %v", name, page, err)
 		}
 		for event, err := range c.Watch(ctx, name) {
-			if err == nil {
-				t.Errorf("the watch of %s has an event of %s", name, event.Group)
+			if err != nil || event.Group != name {
+				t.Errorf("the watch of %s has an event of %q: %v", name, event.Group, err)
 			}
 			break
 		}

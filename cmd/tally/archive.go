@@ -70,7 +70,7 @@ func (s *source) store(location string) (store archive.Store, err error) {
 	}
 	store, err = objstore.Open(location, objstore.Access{
 		Endpoint: s.config.BackupEndpoint, Region: s.config.BackupRegion, InstanceRole: s.config.BackupInstanceRole,
-		URLStyle: s.config.BackupURLStyle, Keys: objstore.Keys(serve.BucketKeys(s.program.Environ)),
+		URLStyle: s.config.BackupURLStyle, Keys: serve.BucketKeys(s.program.Environ),
 	})
 	if err != nil {
 		return nil, usageError{err}

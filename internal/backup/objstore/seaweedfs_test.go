@@ -120,7 +120,7 @@ func TestSeaweedFS(t *testing.T) {
 	t.Run("a node", func(t *testing.T) {
 		config := server.Default()
 		config.DataDir, config.HTTPAddr, config.PeerAddr = filepath.Join(t.TempDir(), "data"), "127.0.0.1:0", "127.0.0.1:0"
-		config.BackupTo, config.BackupEndpoint, config.BucketKeys = "s3://backups/tally", access.Endpoint, server.BucketKeys(access.Keys)
+		config.BackupTo, config.BackupEndpoint, config.BucketKeys = "s3://backups/tally", access.Endpoint, access.Keys
 		config.BackupInterval, config.Fatal = 100*time.Millisecond, func(err error) { panic(err) }
 		node, err := server.Open(config)
 		if err != nil {

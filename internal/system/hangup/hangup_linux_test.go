@@ -18,13 +18,13 @@ func TestHasClosedLooksPastUnreadData(t *testing.T) {
 	}
 	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	check(err)
-	defer listener.Close()
+	defer func() { _ = listener.Close() }()
 	client, err := net.Dial("tcp", listener.Addr().String())
 	check(err)
 	defer client.Close()
 	conn, err := listener.AcceptTCP()
 	check(err)
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 
 	_, err = io.WriteString(client, "unread")
 	check(err)
