@@ -105,7 +105,7 @@ func (b *bench) parse(arguments []string) (measure func(context.Context) error, 
 	}
 	flags.IntVar(&b.rounds, "rounds", 3, "`number` of turns of each system")
 	flags.DurationVar(&b.duration, "time", b.duration, "how long a turn takes")
-	flags.StringVar(&b.old, "old", "", "also measure the nodes and the client of an older `commit`, from 0.12.0 on")
+	flags.StringVar(&b.old, "old", "", "also measure the nodes and the client of an older `commit`, from 0.22.0 on")
 	flags.StringVar(&b.Profiles, "profile", "", "write CPU profiles of Tally's client and nodes in one more turn into this `directory`")
 	_ = flags.Parse(arguments) // it exits after an error
 	if flags.NArg() > 0 || b.rounds < 1 || b.duration <= 0 || b.groups < 1 || b.down < 0 {

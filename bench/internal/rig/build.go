@@ -47,7 +47,7 @@ func (r *Rig) buildOldNode(ctx context.Context, commit string) (string, error) {
 	return Build(ctx, filepath.Base(kept), tree, "./cmd/node")
 }
 
-// BuildCaller compiles a program of this tree's bench/ with the Go client of a commit.
+// BuildCaller compiles a program in the bench/ of a commit, and so with the Go client of that commit.
 func (r *Rig) BuildCaller(ctx context.Context, commit, path string) (string, error) {
 	tree, err := r.Sources(ctx, commit)
 	if err != nil {
@@ -60,8 +60,7 @@ func (r *Rig) BuildCaller(ctx context.Context, commit, path string) (string, err
 	return Build(ctx, name, tree, path)
 }
 
-// Sources returns a directory with the files of a commit, but with this tree's bench/. An empty
-// commit is this tree.
+// Sources returns a directory with the files of a commit. An empty commit is this tree.
 func (r *Rig) Sources(ctx context.Context, commit string) (string, error) {
 	if commit == "" {
 		return ".", nil
@@ -70,14 +69,8 @@ func (r *Rig) Sources(ctx context.Context, commit string) (string, error) {
 	if _, err := os.Stat(tree); err == nil {
 		return tree, nil
 	}
-	if _, err := Execute(ctx, "scripts/sources.sh", commit, tree); err != nil {
-		return "", err
-	}
-	bench := filepath.Join(tree, "bench")
-	if err := os.RemoveAll(bench); err != nil {
-		return "", err
-	}
-	return tree, os.CopyFS(bench, os.DirFS("bench"))
+	_, err := Execute(ctx, "scripts/sources.sh", commit, tree)
+	return tree, err
 }
 
 // Build compiles a program of a module into bin/. Go does nothing if it is up to date.

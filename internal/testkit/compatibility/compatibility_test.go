@@ -18,6 +18,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"tally/internal/system/certs"
 )
 
 const checkout = "../../.."
@@ -37,7 +39,11 @@ func TestTally(t *testing.T) {
 		t.Fatal(err)
 	}
 	list := func(tree string) []string {
-		return run(t, tree, "go", "run", "-buildvcs=false", "-overlay", file, "./cmd/tally", t.TempDir())
+		dir := t.TempDir()
+		if err := certs.Make(dir, []string{"n1"}, []string{"127.0.0.1"}); err != nil {
+			t.Fatal(err)
+		}
+		return run(t, tree, "go", "run", "-buildvcs=false", "-overlay", file, "./cmd/tally", dir)
 	}
 	report(t, missing(t, list(release(t)), list(checkout)))
 }

@@ -1,5 +1,5 @@
 // The test adds this file to cmd/tally of each source tree. The program then lists its commands,
-// flags and metrics instead of running. Its argument is an empty directory.
+// flags and metrics instead of running. Its argument is a directory with the certificates of n1.
 package main
 
 import (
@@ -9,7 +9,6 @@ import (
 	"os"
 	"regexp"
 	"strings"
-	"time"
 
 	gometrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/prometheus/client_golang/prometheus"
@@ -17,7 +16,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"tally/cmd/internal/serve"
-	"tally/internal/certs"
 	"tally/server"
 )
 
@@ -90,22 +88,18 @@ func listMetrics(dir string) {
 
 // startAndStop runs tally serve with all optional parts that have metrics, and returns its registry.
 func startAndStop(dir string) (registry *prometheus.Registry) {
-	if err := certs.Make(dir, []string{"n1"}, []string{"127.0.0.1"}); err != nil {
-		log.Fatal(err)
-	}
 	node := serve.Program{Stdout: os.Stderr, Stderr: os.Stderr, Exit: os.Exit, Configure: func(c *server.Config, _ []string) error {
 		registry = c.Metrics
-		c.StorageTimeout = max(c.StorageTimeout, 30*time.Second) // up to 0.17.0, the default is too short for a busy disk
 		return nil
 	}}
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
-	cert, key := certs.CertFile(dir, "n1"), certs.KeyFile(dir, "n1")
+	cert, key := dir+"/n1.crt", dir+"/n1.key"
 	if code := node.Run(ended, []string{
 		"--node-id", "n1", "--data-dir", dir + "/data", "--shutdown-timeout", "2m",
 		"--http-addr", "127.0.0.1:0", "--peer-addr", "127.0.0.1:0", "--redis-addr", "127.0.0.1:0",
 		"--http-tls-cert", cert, "--http-tls-key", key,
-		"--peer-tls-cert", cert, "--peer-tls-key", key, "--peer-tls-ca", certs.CAFile(dir),
+		"--peer-tls-cert", cert, "--peer-tls-key", key, "--peer-tls-ca", dir + "/ca.crt",
 	}); code != 0 {
 		os.Exit(code)
 	}

@@ -21,12 +21,17 @@ function listValue(path, value, outer = []) {
   }
 }
 
+function readDeclarations(file) {
+  const text = read(`types/${file}`).replace(/\/\*.*?\*\/|\/\/.*?$/gms, '')
+  const start = /^\s*(?:export |declare )*(?:interface|type|const|function|class|namespace) (?=\w)/m
+  return { text, declarations: text.split(start).slice(1).map((body) => ({ name: body.match(/\w+/)[0], body })) }
+}
+
 // Lists the names and string literals in each declaration, under the member that contains them. It
 // compares no types, so that a type can be widened.
 function listDeclarations(file) {
-  const text = read(`types/${file}`).replace(/\/\*.*?\*\/|\/\/.*?$/gms, '')
-  const start = /^\s*(?:export |declare )*(?:interface|type|const|function|class|namespace) (?=\w)/m
-  const declarations = text.split(start).slice(1).map((body) => ({ name: body.match(/\w+/)[0], body }))
+  const { text, declarations } = readDeclarations(file)
+  const visible = [...declarations, ...readDeclarations('index.d.ts').declarations]
   const list = (path, body) => {
     let member = ''
     for (const line of body.split('\n')) {
@@ -39,7 +44,7 @@ function listDeclarations(file) {
       for (const [literal] of line.matchAll(/'[^']*'/g)) console.log(at, literal)
     }
     const bases = body.match(/^\w+ extends ([\w, ]+) \{/)?.[1].split(', ') ?? []
-    for (const base of declarations.filter(({ name }) => bases.includes(name))) list(path, base.body)
+    for (const base of visible.filter(({ name }) => bases.includes(name))) list(path, base.body)
   }
   for (const { name, body } of declarations) list(`${file}: ${name}`, body)
   for (const [, name] of text.matchAll(/^\s*export (?:declare )?(?:\w+ )?(\w+|=)/gm)) console.log(`${file}: export ${name}`)

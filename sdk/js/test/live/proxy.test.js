@@ -221,7 +221,7 @@ describe('behind a proxy', skipFor(missing ? `${missing} is missing` : missingFo
       assert.deepEqual((await tally.contributors(name, name)).entries, [{ user: name, value: 1, rank: 1 }])
       await tally.declareRanking(name, { prefix: name, key: name })
       assert.equal((await tally.ranking(name)).sum, 8)
-      await assert.rejects(tally.getGroupCounters({ groupID: name, timeout: 100 }))
+      assert.deepEqual(await tally.get(name), { [name]: 8 })
       await tally.deleteRanking(name)
       assert.equal(await tally.withdrawAll(name), 1)
       await tally.deleteGroupCounters({ groupID: name })
