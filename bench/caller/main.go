@@ -1,6 +1,5 @@
 // Command caller sends the load of one turn of bench/clients through Tally's Go client. It is a
-// program of its own, so that it can also be built with the client of an older commit. For that it
-// must use only what 0.12.0 has.
+// program of its own, so that it can also be built with the client of an older commit.
 //
 // It prints a load.Report after the warm-up and another after the turn, and exits when its standard
 // input ends.

@@ -1,5 +1,4 @@
-// Command driver is a crowd or a Go service in "scripts/bench.sh surge"; see package offer. It is
-// also built with the clients of older commits, so it must use only what 0.12.0 has.
+// Command driver is a crowd or a Go service in "scripts/bench.sh surge"; see package offer.
 package main
 
 import (
