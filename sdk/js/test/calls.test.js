@@ -10,6 +10,7 @@ import { TIM } from '../src/index.js'
 import { Scope } from '../src/scope.js'
 import { send } from '../src/transport/request.js'
 import { FakeNode, json, problem, reset, silence } from './fakenode.js'
+import { inPages } from './page.js'
 
 const increased = json({ group: 'g', revision: 7, counters: { a: '3' } })
 const noLeader = problem('no_leader', { status: 503, retryAfter: 0, errorCode: 10002 })
@@ -210,6 +211,21 @@ test('no new key if the old one has expired during the attempt', async (t) => {
   // This key had expired before it was sent.
   node.script = [expired(now + 600_001)]
   assert.deepEqual(await client(node).increaseGroupCounter(increase), wholeResponse)
+})
+
+test('no new key in a page if a full table has evicted the old one', async (t) => {
+  inPages(t)
+  const node = await FakeNode.start(t, [expired(Date.now() + 120_000)], increased)
+  const tim = client(node)
+  t.after(() => tim.destroy())
+  await assert.rejects(tim.increaseGroupCounter(increase), { reason: 'idempotency_key_expired', definite: false })
+  assert.equal(node.received.length, 1)
+
+  // These keys were never valid, because the clock is wrong.
+  for (const offsetMs of [3_600_000, -3_600_000]) {
+    node.script = [expired(Date.now() + offsetMs)]
+    assert.deepEqual(await tim.increaseGroupCounter(increase), wholeResponse)
+  }
 })
 
 test('no new key if the device has slept during the attempt', async (t) => {

@@ -235,10 +235,10 @@ class Attempts {
       // An earlier attempt may have been applied, and the cluster may have forgotten its key since.
       if (earlier) return 'forgotten'
       if (serverTimeMs === undefined || this.#key === undefined) return 'settled'
-      // Browsers repeat a request if its connection breaks. If the key has expired during this
-      // attempt, the first request may have been applied.
-      const expiredForMs = serverTimeMs - timeOfUUIDv7(this.#key) - KEY_AGE_MAX_MS
-      if (expiredForMs >= 0 && expiredForMs <= tookMs) return 'forgotten'
+      // Browsers repeat a request if its connection breaks. The first request may have been applied if
+      // the key has expired during this attempt, or if a full table has evicted it at any valid age.
+      const ageMs = serverTimeMs - timeOfUUIDv7(this.#key)
+      if (ageMs >= (inPage() ? -KEY_AHEAD_MAX_MS : KEY_AGE_MAX_MS) && ageMs <= KEY_AGE_MAX_MS + tookMs) return 'forgotten'
       return this.#newKeys++ < NEW_KEYS_MAX ? 'new key' : 'settled'
     }
     // This is the answer of the state machine, which is the same for all attempts.
