@@ -11,6 +11,7 @@ import (
 	"tally/cluster/internal/message"
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/monitoring/health"
 	"tally/internal/replication/peer"
 	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
@@ -155,9 +156,14 @@ func TestOlderBuildIsRefusedAfterTheLevelHasRisen(t *testing.T) {
 func TestPeerWithoutAProtocolIsToldWhatToDo(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		c.WaitLeader()
+		c.WaitAgree()
+		n1 := c.Node("n1")
+		for _, n := range c.Others(n1) {
+			n.Crash()
+		}
 		port, err := peer.Open(peer.Config{
 			Network: c.Network().Host("old"), ListenAddr: "old:9101",
-			Self:    func() peer.Hello { return peer.Hello{NodeID: "old", HighestLevel: uint8(fsm.HighestLevel)} },
+			Self:    func() peer.Hello { return peer.Hello{NodeID: "n2", HighestLevel: uint8(fsm.HighestLevel)} },
 			Resolve: func(id string) (string, bool) { return id + ":9101", true },
 			Logger:  hclog.NewNullLogger(),
 		})
@@ -165,10 +171,22 @@ func TestPeerWithoutAProtocolIsToldWhatToDo(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer func() { _ = port.Close() }()
+		const advice, usual = "stop all nodes, upgrade them", "start n2 or n3"
+		says := func(text string) bool { return strings.Contains(n1.Status().NotReady, text) }
+		c.WaitFor("n1 misses the others", func() bool { return says(usual) })
+
 		_, err = port.Call(t.Context(), "n1", message.MethodTerm, nil)
-		if refused, ok := errors.AsType[*peer.RefusedError](err); !ok || refused.Outdated || !strings.Contains(refused.Reason, "stop all nodes, upgrade them") {
+		if refused, ok := errors.AsType[*peer.RefusedError](err); !ok || refused.Outdated || !strings.Contains(refused.Reason, advice) {
 			t.Errorf("the call gave %v", err)
 		}
+		if _, detail := n1.Ready("leader"); !strings.Contains(detail, advice) {
+			t.Errorf("the readiness check says %q", detail)
+		}
+		findings := health.Judge(health.Facts{Cluster: n1.Status()}, health.DefaultLimits())
+		if len(findings) != 1 || !strings.Contains(findings[0].Next, advice) {
+			t.Errorf("the findings are %+v", findings)
+		}
+		c.WaitFor("n1 forgets the old node, which has stopped", func() bool { return says(usual) })
 	})
 }
 

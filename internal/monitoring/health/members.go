@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -43,6 +44,20 @@ func (j *judge) clusters() {
 	}
 }
 
+// TooOld is part of the reason why a node is not ready if it refuses another node's version, or is
+// refused for its own.
+const TooOld = "runs a version of Tally that is too old to work with"
+
+// tooOld returns such a reason, or "". It says what to do, and explains why members do not answer.
+func (j *judge) tooOld() string {
+	for _, view := range slices.Concat([]View{{Cluster: j.Cluster}}, j.Views) {
+		if strings.Contains(view.Cluster.NotReady, TooOld) {
+			return view.Cluster.NotReady
+		}
+	}
+	return ""
+}
+
 // members judges the quorum, and then each member.
 func (j *judge) members() {
 	cluster := j.Cluster
@@ -76,7 +91,7 @@ func (j *judge) members() {
 		j.warning("member_unreachable", "no answer from "+ids(silent), j.downOrCutOff(silent))
 	}
 	if hasQuorum && len(cutOff) > 0 {
-		j.warning("member_cut_off", fmt.Sprintf("cut off: clients reach %s, but %s does not", ids(cutOff), cluster.Node), checkNetwork(cutOff))
+		j.warning("member_cut_off", fmt.Sprintf("cut off: clients reach %s, but %s does not", ids(cutOff), cluster.Node), cmp.Or(j.tooOld(), checkNetwork(cutOff)))
 	}
 	if hasQuorum && j.figures.Voters == 2 {
 		j.notice("two_voters", "there are only two voters, so the cluster stops if either fails", `add a third with "tally serve --join", or promote a non-voter with "tally join"`)
@@ -106,10 +121,10 @@ func (j *judge) noQuorum(silent, cutOff []counter.Member) {
 	node := j.Cluster.Node
 	text := fmt.Sprintf("%s has no quorum: it reaches only %d of %d voters", node, j.figures.Answering, j.figures.Voters)
 	if len(silent) == 0 {
-		j.critical("no_quorum", text+", although clients can reach all nodes", checkNetwork(cutOff))
+		j.critical("no_quorum", text+", although clients can reach all nodes", cmp.Or(j.tooOld(), checkNetwork(cutOff)))
 		return
 	}
-	j.critical("no_quorum", fmt.Sprintf("%s, so either it is cut off, or other nodes are down", text), j.downOrCutOff(silent))
+	j.critical("no_quorum", fmt.Sprintf("%s, so either it is cut off, or other nodes are down", text), cmp.Or(j.tooOld(), j.downOrCutOff(silent)))
 }
 
 // downOrCutOff returns the next step for members that do not answer.
