@@ -14,6 +14,11 @@ export function inServerRuntime() {
   return Boolean(Deno || EdgeRuntime || inWorkers() || (process?.versions?.node && !process.versions.electron))
 }
 
+/** Reports whether fetch may send a change again by itself, as browsers, phones and a busy Bun do. */
+export function mayResend() {
+  return !inServerRuntime() || 'Bun' in globalThis
+}
+
 /** Reports whether Next.js has replaced the global fetch by one that caches replies. */
 export function inNextServer() {
   return Symbol.for('next-patch') in globalThis || '__nextPatched' in (globalThis.fetch ?? {})

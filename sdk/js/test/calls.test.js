@@ -10,7 +10,7 @@ import { TIM } from '../src/index.js'
 import { Scope } from '../src/scope.js'
 import { send } from '../src/transport/request.js'
 import { FakeNode, json, problem, reset, silence } from './fakenode.js'
-import { inPages } from './page.js'
+import { inApp, inPages } from './page.js'
 
 const increased = json({ group: 'g', revision: 7, counters: { a: '3' } })
 const noLeader = problem('no_leader', { status: 503, retryAfter: 0, errorCode: 10002 })
@@ -213,20 +213,31 @@ test('no new key if the old one has expired during the attempt', async (t) => {
   assert.deepEqual(await client(node).increaseGroupCounter(increase), wholeResponse)
 })
 
-test('no new key in a page if a full table has evicted the old one', async (t) => {
-  inPages(t)
-  const node = await FakeNode.start(t, [expired(Date.now() + 120_000)], increased)
-  const tim = client(node)
-  t.after(() => tim.destroy())
-  await assert.rejects(tim.increaseGroupCounter(increase), { reason: 'idempotency_key_expired', definite: false })
-  assert.equal(node.received.length, 1)
+/** @type {Record<string, (t: import('node:test').TestContext) => unknown>} */
+const resendingPlatforms = {
+  'a page': inPages,
+  'an app or a web worker': inApp,
+  Bun(t) {
+    Object.assign(globalThis, { Bun: {} })
+    t.after(() => Reflect.deleteProperty(globalThis, 'Bun'))
+  },
+}
+for (const [name, enter] of Object.entries(resendingPlatforms)) {
+  test(`no new key in ${name} if a full table has evicted the old one`, async (t) => {
+    enter(t)
+    const node = await FakeNode.start(t, [expired(Date.now() + 120_000)], increased)
+    const tim = client(node)
+    t.after(() => tim.destroy())
+    await assert.rejects(tim.increaseGroupCounter(increase), { reason: 'idempotency_key_expired', definite: false })
+    assert.equal(node.received.length, 1)
 
-  // These keys were never valid, because the clock is wrong.
-  for (const offsetMs of [3_600_000, -3_600_000]) {
-    node.script = [expired(Date.now() + offsetMs)]
-    assert.deepEqual(await tim.increaseGroupCounter(increase), wholeResponse)
-  }
-})
+    // These keys were never valid, because the clock is wrong.
+    for (const offsetMs of [3_600_000, -3_600_000]) {
+      node.script = [expired(Date.now() + offsetMs)]
+      assert.deepEqual(await tim.increaseGroupCounter(increase), wholeResponse)
+    }
+  })
+}
 
 test('no new key if the device has slept during the attempt', async (t) => {
   let now = Date.now()

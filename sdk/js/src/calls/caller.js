@@ -1,6 +1,6 @@
 import { TallyError, givenUp } from '../errors.js'
 import { TIMEOUT_MAX_MS } from '../parameters.js'
-import { inPage } from '../platform.js'
+import { inPage, mayResend } from '../platform.js'
 import { isRefused } from '../transport/request.js'
 import { Scope, backoff, pause } from '../scope.js'
 import { sendAlone } from './attempt.js'
@@ -238,7 +238,7 @@ class Attempts {
       // Browsers repeat a request if its connection breaks. The first request may have been applied if
       // the key has expired during this attempt, or if a full table has evicted it at any valid age.
       const ageMs = serverTimeMs - timeOfUUIDv7(this.#key)
-      if (ageMs >= (inPage() ? -KEY_AHEAD_MAX_MS : KEY_AGE_MAX_MS) && ageMs <= KEY_AGE_MAX_MS + tookMs) return 'forgotten'
+      if (ageMs >= (inPage() || mayResend() ? -KEY_AHEAD_MAX_MS : KEY_AGE_MAX_MS) && ageMs <= KEY_AGE_MAX_MS + tookMs) return 'forgotten'
       return this.#newKeys++ < NEW_KEYS_MAX ? 'new key' : 'settled'
     }
     // This is the answer of the state machine, which is the same for all attempts.

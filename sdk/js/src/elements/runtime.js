@@ -3,6 +3,7 @@
 export const inWorkers = () => false
 export const inNextServer = () => false
 export const inServerRuntime = () => false
+export const mayResend = () => true
 export const newAsyncContext = () => undefined
 
 /** @type {typeof import('../runtime.js').globalFetch} */

@@ -11,6 +11,7 @@ export { isHidden, onPageEvent } from './lifecycle.js'
 
 // A mini program has one visitor, whose taps are ordered and combined like those of a page.
 export const inPage = () => true
+export const mayResend = () => true
 export const globalFetch = () => fetch
 export const webSocketClass = () => host.connectSocket && HostSocket
 export const resolveURL = (/** @type {string} */ text) => text
