@@ -26,6 +26,7 @@ const guide, reference = "operating/kubernetes.md", "reference/helm-chart.md"
 
 var (
 	upgradeRelease   = block{guide, "Upgrade and scale", 1}
+	stopAllPods      = block{"operating/upgrading.md", "Upgrade from an older release", 1}
 	deleteAllPods    = block{guide, "When a pod does not become ready", 1}
 	restartPods      = block{reference, "Rotate credentials", 1}
 	endRotation      = block{reference, "Rotate credentials", 2}
@@ -69,6 +70,7 @@ func TestManual(t *testing.T) {
 		do   func(*operator)
 	}{
 		{"upgrade from the last chart", (*operator).upgradeFromLastChart},
+		{"upgrade with all pods stopped", (*operator).upgradeStoppedPods},
 		{"removed value", (*operator).removeValue},
 		{"rollback after a rotation", (*operator).rotateTokenKey},
 		{"rotation of the CA", (*operator).rotateCA},
@@ -107,6 +109,15 @@ func (o *operator) upgradeFromLastChart() {
 	o.rollBack()
 	o.expectCredentials(before)
 	must(o.T, expect("tally:test", "kubectl", "get", "pod", "tally-0", "-o", "jsonpath={.spec.containers[0].image}"))
+}
+
+func (o *operator) upgradeStoppedPods() {
+	before := o.credentials()
+	o.stopClients()
+	o.follow(stopAllPods)
+	must(o.T, expect("", "kubectl", "get", "pod", "--selector", "app.kubernetes.io/instance=tally", "-o", "name"))
+	o.follow(upgradeRelease)
+	o.expectCredentials(before)
 }
 
 func (o *operator) removeValue() {
