@@ -23,6 +23,7 @@ func FuzzBody(f *testing.F) {
 			"", "{}", `{"counters":{"a":1,"b":"-2"}}`, `{"value":9223372036854775807}`, `{"value":1e3}`, `{"value":{"a":[1]}}`, `{"id":"n4","peerAddr":"h:1","voter":false}`,
 			`{"operations":[{"op":"set","group":"g","counters":{"a":1}},{"op":"delete","group":"g","keys":["a","b"]},{"op":"delete","group":"h","all":true}]}`,
 			`{"changes":[{"idempotencyKey":"k","operations":[{"op":"increase","group":"g","counters":{"a":1}}]},{"operations":[{"op":"increase","group":"g","counters":{"b":1}}]}]}`,
+			`{"changes":[{"operations":[{"op":"increase","group":"g","counterS":{"a":1}}]},{"operations":[{"op":"increase","group":"g","counters":{"a":1}}]}]}`,
 			`{"counters":{"\u0061":1,"a":2}}`, `{"v`, "\xff", `{"value":1}{}`, `[[[[[[[[`, `{"operations":[{"op":"increse"}]}`,
 		} {
 			f.Add(uint8(i), body)
