@@ -98,14 +98,8 @@ func TestMutationEnds(t *testing.T) {
 		"expired, and unknown under the second": {steps: steps(refuse(counter.IdempotencyKeyExpired, sm), reset, refuse(counter.IdempotencyKeyExpired, sm)), want: counter.OutcomeUnknown, tries: 3, newKeys: true},
 		"the key expires again and again":       {steps: steps(refuse(counter.IdempotencyKeyExpired, sm)), want: counter.IdempotencyKeyExpired, tries: 3, newKeys: true},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			server := serve(t, test.steps...)
-			timeout := 30 * time.Second // for a busy machine; these end before
-			if test.tries == 0 {
-				timeout = 2 * time.Second
-			}
-			result, err := like(dial(t, within(timeout), server))
+		check := func(t *testing.T, c *client.Client, server *script) {
+			result, err := like(c)
 			if !errors.Is(err, test.want) || test.not != nil && errors.Is(err, test.not) {
 				t.Fatalf("got %v, want %v", err, test.want)
 			}
@@ -113,6 +107,19 @@ func TestMutationEnds(t *testing.T) {
 				t.Errorf("result %+v", result)
 			}
 			checkAttempts(t, server.requests(), test.tries, test.newKeys)
+		}
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if test.tries > 0 {
+				server := serve(t, test.steps...)
+				check(t, dial(t, within(30*time.Second), server), server) // for a busy machine; these end before
+				return
+			}
+			// These run until their deadline. In real time, it could end an attempt, whose outcome is then unknown.
+			synctest.Test(t, func(t *testing.T) {
+				server := &script{steps: test.steps}
+				check(t, virtually(t, server), server)
+			})
 		})
 	}
 }
