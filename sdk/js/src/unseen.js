@@ -96,12 +96,12 @@ export class Unseen {
   /** @param {Change[]} changes may have been refused, or be hidden by the changes of others */
   async #settle(changes) {
     if (changes.some(this.#lacks)) await this.#read()
-    const lacked = changes.some(this.#lacks)
+    const { sum } = this
     const applied = changes.filter((change) => change.succeeded)
     const rises = applied.map((change) => this.#rests.get(change) ?? ZERO)
     this.#drop(changes)
     for (const rise of rises) this.#takeBack(rise)
-    if (lacked) this.#changed()
+    if (this.sum !== sum) this.#changed()
   }
 
   /** @param {bigint} rise of an applied change, which was credited to the changes that it has overtaken */
@@ -114,9 +114,12 @@ export class Unseen {
     }
   }
 
-  /** @param {Change[]} changes */
+  /** @param {Change[]} changes one that has not succeeded passes its credit on to those that stay */
   #drop(changes) {
+    const failed = changes.filter((change) => !change.succeeded && this.#rests.has(change))
+    const credits = failed.map((change) => this.#amountOf(change) - (this.#rests.get(change) ?? ZERO))
     for (const change of changes) this.#rests.delete(change)
+    for (const credit of credits) this.#credit(credit)
   }
 }
 

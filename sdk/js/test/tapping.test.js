@@ -192,6 +192,20 @@ inBrowser('an increase that the value already had is not shown twice when later 
   assert.equal(unseen.sum, 0n)
 })
 
+inBrowser("a rise that was credited to another tab's refused increase passes on when that one is dropped", async (browser) => {
+  const tab = await browser.open('ann')
+  const item = { operations: [], madeMs: Infinity }
+  const [refused, applied] = [0, 1].map(() => ({ item, isLeftover: false }))
+  let shown = 0n
+  const unseen = new Unseen(() => 3n, async () => {}, () => (shown = unseen.sum))
+  unseen.takeValue(10n)
+  unseen.takeQueue([refused, applied])
+  await browser.within(tab, () => unseen.takeQueue([applied]))
+  unseen.takeValue(13n)
+  await browser.pass(2000)
+  assert.equal(shown, 0n)
+})
+
 for (const refused of [false, true]) {
   inBrowser(`all tabs show the right sum when an overtaking increase is ${refused ? 'refused' : 'applied'}`, async (browser) => {
     const tabs = [await browser.open('ann'), await browser.open('ann'), await browser.open('ann')]
