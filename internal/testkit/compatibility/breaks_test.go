@@ -16,10 +16,7 @@ type intendedBreak struct {
 }
 
 // intendedBreaks has the breaks by the name of the test that finds them. A release empties it.
-var intendedBreaks = map[string][]intendedBreak{
-	"TestTally": {{`--refuse-while-loading with the default "false"`, "`--refuse-while-loading` is the default"}},
-	"TestGo":    {{"counter.Bounds.Min: removed", "literals of `counter.Bounds`"}},
-}
+var intendedBreaks = map[string][]intendedBreak{}
 
 // report fails unless the breaks that a test has found are exactly its intendedBreaks.
 func report(t *testing.T, found []string) {
