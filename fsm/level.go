@@ -18,10 +18,11 @@ import "tally/counter"
 //	6  2026-12-28  once; epochs
 //	7  2026-12-28  require; events of once
 //	8  2027-01-05  stricter rules for holds, set, keep and deadlines; refusals with an expiry; keys without a timestamp last a day
+//	9  2027-01-05  the laws for shares and for retries
 type Level uint8
 
 // HighestLevel is the newest level that this build supports.
-const HighestLevel Level = 8
+const HighestLevel Level = 9
 
 // LevelOf returns the lowest level that supports every feature that m uses.
 func LevelOf(m *counter.Mutation) Level {
