@@ -36,6 +36,7 @@ func TestCodes(t *testing.T) {
 		"wrong_host":              {421, 10007, true},
 		"out_of_range":            {409, 10004, true},
 		"out_of_bounds":           {409, 0, true},
+		"group_closed":            {409, 0, true},
 		"hold_confirmed":          {409, 0, true},
 		"counter_in_use":          {409, 10004, true},
 		"condition_failed":        {409, 0, true},

@@ -175,7 +175,8 @@ func (p *pipeline) propose(b batch, atomic bool, key string) *counter.Error {
 		m.Operations = append(m.Operations, b[i].change.operations...)
 	}
 	result, err := p.server.service.Change(p.writeCtx, &p.caller, m)
-	if p.changed(err); err != nil && once && err.Code == b[0].change.expected {
+	// A single command can be refused as a whole, because of its idempotency key or a rule with "while".
+	if p.changed(err); err != nil && !atomic && len(b) == 1 && err.Code == b[0].change.expected {
 		p.out = b[0].change.appendUnmet(p.out, p.protocol, err.Value)
 		return nil
 	} else if err != nil {

@@ -70,6 +70,15 @@ func (g *groupPattern) includes(other *groupPattern) bool {
 	return g.pattern.With(userPlaceholder, user).Match(strings.ReplaceAll(other.text, userPlaceholder, user))
 }
 
+// overlaps reports whether some group matches both patterns, for any users.
+func (g *groupPattern) overlaps(other *groupPattern) bool {
+	a, b := strings.ReplaceAll(g.text, userPlaceholder, "*"), strings.ReplaceAll(other.text, userPlaceholder, "*")
+	if !strings.Contains(a, "*") || !strings.Contains(b, "*") {
+		return counter.ParsePattern(a).Match(b) || counter.ParsePattern(b).Match(a)
+	}
+	return canOverlap(a, b)
+}
+
 // separateUsers adds to a and b the separators without which they could give one group to two users.
 // It returns an error if no separators can prevent that.
 func separateUsers(a, b *groupPattern) error {

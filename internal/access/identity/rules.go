@@ -56,6 +56,7 @@ type rule struct {
 	exclusive bool
 	existing  bool
 	keep      counter.Keep
+	while     string // the key of the gate; "" for none
 }
 
 // UnderRules reports whether rules decide what the caller may do.
@@ -94,6 +95,8 @@ func (r *rule) allows(who audience, verb Verb) bool {
 
 // hasKey reports whether the rule is for a key, which can be allKeys.
 func (r *rule) hasKey(key string) bool { return r.keys == nil || slices.Contains(r.keys, key) }
+
+func (v Verb) writes() bool { return v.action() == WriteCounters }
 
 // writesAmount reports whether the verb writes a number that the caller chooses.
 func (v Verb) writesAmount() bool { return v.showsValue() || v == Set }
@@ -222,9 +225,46 @@ func (p Principal) NamedInEvents(group string) (keys []string, all bool) {
 	return p.ruledKeys(Contributors, group)
 }
 
-// Usage adds up what the operations of one request take of the max of rules. The zero value is that
-// of a new request.
-type Usage struct{ list []used }
+// Usage adds up what the operations of one request take of the max of rules, and collects their gates.
+// The zero value is that of a new request.
+type Usage struct {
+	list       []used
+	gates      []Gate
+	operations int // how many Permit has finished
+}
+
+// Gate is a precondition that the field "while" of a rule adds to a request.
+type Gate struct {
+	counter.Gate
+	// Operation is the index of the first operation that needs it.
+	Operation int
+}
+
+// Gates returns the gates of all operations, each once. The request may be applied only if all are open.
+func (u *Usage) Gates() []Gate { return u.gates }
+
+// findWriter is findRule for a write to one group. It adds the rule's gate to usage.
+func (p Principal) findWriter(verb Verb, group, key string, amount uint64, usage *Usage) (*rule, *counter.Error) {
+	r, err := p.findRule(verb, scope{group: group}, key, amount)
+	if err != nil || r.while == "" {
+		return r, err
+	}
+	gate := counter.Gate{Group: group, Key: r.while}
+	if !slices.ContainsFunc(usage.gates, func(known Gate) bool { return known.Gate == gate }) {
+		usage.gates = append(usage.gates, Gate{gate, usage.operations})
+	}
+	return r, nil
+}
+
+// findWriters is findWriter for each of the keys.
+func (p Principal) findWriters(verb Verb, group string, keys []string, usage *Usage) *counter.Error {
+	for _, key := range keys {
+		if _, err := p.findWriter(verb, group, key, 0, usage); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 type used struct {
 	verb       Verb
@@ -249,24 +289,23 @@ func (p Principal) applyRules(o *counter.Operation, usage *Usage) *counter.Error
 	groups := scope{group: o.Group}
 	switch {
 	case o.Kind.Info().Contributes:
-		return p.applyToContribution(o)
+		return p.applyToContribution(o, usage)
 	case o.All:
-		return p.check(Delete, groups, allKeys)
+		return p.findWriters(Delete, o.Group, []string{allKeys}, usage)
 	case o.Kind == counter.Delete:
-		_, err := p.CheckKeys(Delete, o.Group, o.Keys)
-		return err
+		return p.findWriters(Delete, o.Group, o.Keys, usage)
 	case o.Kind != counter.Set && o.Kind != counter.Increase && o.Kind != counter.Decrease:
 		return insufficient("no rule can allow %s", o.Kind)
 	}
 	sent := o.Keep
 	for i, one := range o.Counters {
 		if o.Expiry.Rule != counter.KeepExpiry {
-			if _, err := p.findRule(Delete, groups, one.Key, 0); err != nil {
+			if _, err := p.findWriter(Delete, o.Group, one.Key, 0, usage); err != nil {
 				return err
 			}
 		}
 		verb, amount := effect(o.Kind, one.Value)
-		r, err := p.findRule(verb, groups, one.Key, amount)
+		r, err := p.findWriter(verb, o.Group, one.Key, amount, usage)
 		if err != nil {
 			return err
 		}
@@ -292,11 +331,11 @@ func (p Principal) applyRules(o *counter.Operation, usage *Usage) *counter.Error
 }
 
 // applyToContribution is applyRules for the caller's own contributions.
-func (p Principal) applyToContribution(o *counter.Operation) *counter.Error {
+func (p Principal) applyToContribution(o *counter.Operation, usage *Usage) *counter.Error {
 	groups := scope{group: o.Group}
 	var first *rule
 	for _, one := range o.Counters {
-		r, err := p.findRule(Contribute, groups, one.Key, uint64(max(one.Value, 0)))
+		r, err := p.findWriter(Contribute, o.Group, one.Key, uint64(max(one.Value, 0)), usage)
 		switch {
 		case err != nil:
 			return err
@@ -325,12 +364,7 @@ func (p Principal) applyToContribution(o *counter.Operation) *counter.Error {
 		}
 	}
 	// Without a rule for these keys, a user could withdraw what a service has booked.
-	for _, key := range slices.Concat(o.Keys, o.Exclusive) {
-		if _, err := p.findRule(Contribute, groups, key, 0); err != nil {
-			return err
-		}
-	}
-	return nil
+	return p.findWriters(Contribute, o.Group, slices.Concat(o.Keys, o.Exclusive), usage)
 }
 
 // forceKeep gives o the keep that its counter number i needs under the rule. sent is the keep of the

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"tally/counter"
+	"tally/internal/access/identity"
 )
 
 // Limits of a bulk.
@@ -48,6 +49,7 @@ func (s *Service) ChangeAll(ctx context.Context, c *Caller, changes []BulkChange
 // change checks and proposes the changes that have no error yet, and sets their results.
 func (s *Service) change(ctx context.Context, c *Caller, changes []BulkChange) {
 	mutations := make([]*counter.Mutation, 0, len(changes))
+	var gated map[int]gates // by the index of the change
 	w := work{change: true}
 	for i := range changes {
 		change, m := &changes[i], &changes[i].Mutation
@@ -58,12 +60,20 @@ func (s *Service) change(ctx context.Context, c *Caller, changes []BulkChange) {
 			continue
 		}
 		m.Caller, m.RequestID = c.counted(), c.RequestID
-		if change.Err = s.Check(c, m); change.Err == nil {
-			m.IdempotencyKey = c.ownKey(m.IdempotencyKey)
-			mutations = append(mutations, m)
-			w.items += len(m.Operations)
-			w.proposals++
+		var usage identity.Usage
+		if change.Err = s.check(c, m, &usage); change.Err != nil {
+			continue
 		}
+		if needed := usage.Gates(); needed != nil {
+			if gated == nil {
+				gated = map[int]gates{}
+			}
+			gated[i] = needed
+		}
+		m.IdempotencyKey = c.ownKey(m.IdempotencyKey)
+		mutations = append(mutations, gated[i].guard(m))
+		w.items += len(m.Operations)
+		w.proposals++
 	}
 	if len(mutations) == 0 {
 		return
@@ -82,8 +92,8 @@ func (s *Service) change(ctx context.Context, c *Caller, changes []BulkChange) {
 	next := 0
 	for i := range changes {
 		if change := &changes[i]; change.Err == nil {
-			if change.Err = place.Explain(errs[next]); change.Err == nil {
-				change.Result, change.Err = s.checkOutcomes(c, &change.Mutation, &results[next])
+			if change.Err = gated[i].explain(&change.Mutation, place.Explain(errs[next])); change.Err == nil {
+				change.Result, change.Err = s.checkOutcomes(c, mutations[next], len(gated[i]), &results[next])
 			}
 			next++
 		}
@@ -91,9 +101,11 @@ func (s *Service) change(ctx context.Context, c *Caller, changes []BulkChange) {
 }
 
 // checkOutcomes returns the result if it has an outcome for each operation, as the protocols expect.
-func (s *Service) checkOutcomes(c *Caller, m *counter.Mutation, result *counter.Result) (counter.Result, *counter.Error) {
+// It removes those of the gates with which m begins.
+func (s *Service) checkOutcomes(c *Caller, m *counter.Mutation, gateCount int, result *counter.Result) (counter.Result, *counter.Error) {
 	if len(result.Outcomes) != len(m.Operations) {
 		return counter.Result{}, s.Classify(c, fmt.Errorf("wrong number of outcomes at index %d: %d for %d operations", result.Revision, len(result.Outcomes), len(m.Operations)))
 	}
+	result.Outcomes = result.Outcomes[gateCount:]
 	return *result, nil
 }

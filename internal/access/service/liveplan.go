@@ -9,6 +9,7 @@ import (
 
 	"tally/counter"
 	"tally/internal/access/identity"
+	"tally/internal/events/live"
 	"tally/internal/state/query"
 )
 
@@ -16,7 +17,7 @@ import (
 type livePlan struct {
 	parts    []query.Part
 	refusals []*counter.Error
-	presence []*counter.Operation // nil for the parts that read
+	presence []*live.Renewal // nil for the parts that read
 }
 
 // hash is equal for plans that do the same.
@@ -34,7 +35,7 @@ func (p *livePlan) hash() uint64 {
 }
 
 func (s *Service) planLive(c *Caller, parts []query.Part) livePlan {
-	plan := livePlan{slices.Clone(parts), make([]*counter.Error, len(parts)), make([]*counter.Operation, len(parts))}
+	plan := livePlan{slices.Clone(parts), make([]*counter.Error, len(parts)), make([]*live.Renewal, len(parts))}
 	for i := range parts {
 		if p := &plan.parts[i]; p.Kind == query.Presence {
 			plan.presence[i], plan.refusals[i] = s.permitPresence(c, p)
@@ -68,18 +69,22 @@ func (s *Service) permitWatching(c *Caller, p *query.Part) (err *counter.Error) 
 	return err
 }
 
-// permitPresence returns the operation that keeps a user present, and completes the part.
-func (s *Service) permitPresence(c *Caller, p *query.Part) (*counter.Operation, *counter.Error) {
+// permitPresence returns the write that keeps a user present, and completes the part.
+func (s *Service) permitPresence(c *Caller, p *query.Part) (*live.Renewal, *counter.Error) {
 	if err := c.Principal.Check(identity.WriteCounters); err != nil {
 		return nil, err
 	}
 	p.User = cmp.Or(p.User, c.Principal.User)
 	m := counter.Mutation{Operations: []counter.Operation{{Kind: counter.Contribute, Group: p.Group,
 		Counters: []counter.Counter{{Key: p.Key, Value: 1}}, Contributor: p.User, Expiry: p.TTL}}}
-	if err := s.Check(c, &m); err != nil {
+	var usage identity.Usage
+	if err := s.check(c, &m, &usage); err != nil {
 		return nil, err
 	}
-	o := &m.Operations[0]
+	o := &live.Renewal{Operation: m.Operations[0]}
+	if gates := usage.Gates(); gates != nil { // one counter has one rule
+		o.Gate = gates[0].Gate
+	}
 	if p.TTL = o.Expiry; p.TTL.Rule != counter.ExpireAfter {
 		return nil, counter.Errorf(counter.InvalidRequest, `presence needs a duration after which a viewer is gone; add "ttl":"30s" to the part, or a ttl to the rule`).WithParam("ttl")
 	}

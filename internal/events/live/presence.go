@@ -33,6 +33,14 @@ type presenceID struct {
 	askedMs int64 // the ttl that the holders have asked for
 }
 
+// A Renewal is the write that keeps a user present.
+type Renewal struct {
+	// Operation sets a contribution to one counter, with a duration as its expiry.
+	counter.Operation
+	// Gate must be open for the write, unless it is the zero value.
+	Gate counter.Gate
+}
+
 // A lease is a contribution that the node renews. All fields after written are guarded by
 // presence.mu.
 type lease struct {
@@ -40,7 +48,7 @@ type lease struct {
 	ttlMs   int64         // longer than the holders have asked for if the sponsor's address was crowded
 	written chan struct{} // closed after the first attempt
 
-	operation counter.Operation
+	operation Renewal
 	holders   map[*Presence]struct{}
 	due       time.Time      // of the next renewal; zero before the first attempt
 	left      time.Time      // when the last holder left
@@ -82,9 +90,9 @@ type Presence struct {
 	connected func() bool
 }
 
-// Present starts to keep a contribution alive. o sets it in one counter, with a duration as its
-// expiry. connected is asked before each renewal. The caller must close the presence.
-func (e *Engine) Present(backend Backend, sponsor Sponsor, o *counter.Operation, connected func() bool) (*Presence, *counter.Error) {
+// Present starts to keep a contribution alive. connected is asked before each renewal. The caller
+// must close the presence.
+func (e *Engine) Present(backend Backend, sponsor Sponsor, o *Renewal, connected func() bool) (*Presence, *counter.Error) {
 	p := &e.presence[sponsor.Class]
 	id := presenceID{counter.Name{Group: o.Group, Key: o.Counters[0].Key}, o.Contributor, o.Expiry.Ms}
 	p.mu.Lock()
@@ -218,57 +226,95 @@ func (p *presence) abandoned(l *lease) bool {
 	return !asked && !slices.ContainsFunc(holders, func(one *Presence) bool { return one.connected() })
 }
 
-// renewApart renews a batch in one log entry. The leader can refuse the whole entry because of a single
-// group or contribution. renewApart then proposes smaller parts, so that the others are renewed, and do
-// not see another tenant's error. The parts share one round trip.
+// renewApart renews a batch in one log entry, and one more for each gate. The leader can refuse a whole
+// entry because of a single group or contribution. renewApart then proposes smaller parts, so that the
+// others are renewed, and do not see another tenant's error. The parts share one round trip.
 func (p *presence) renewApart(ctx context.Context, batch []*lease) {
 	if len(batch) == 0 {
 		return
 	}
-	began, parts := time.Now(), [][]*lease{batch}
+	began, parts := time.Now(), partition(p, batch, func(r *Renewal) counter.Gate { return r.Gate })
 	results, errs, backlog := p.propose(ctx, parts)
-	switch noRoom := isStateFull(errs[0]); {
-	case noRoom && !batch[0].noRoom: // find the contributions that no longer exist
-		parts = slices.Collect(slices.Chunk(batch, 1))
-	case noRoom || backlog:
-		parts = p.byGroup(batch)
-	}
-	if len(parts) > 1 {
-		results, errs, _ = p.propose(ctx, parts)
-	}
+	var again [][]*lease
 	for i, part := range parts {
+		if smaller := p.split(part, errs[i], backlog); len(smaller) > 1 {
+			again = append(again, smaller...)
+		} else {
+			p.record(part, began, &results[i], errs[i])
+		}
+	}
+	if again == nil {
+		return
+	}
+	results, errs, _ = p.propose(ctx, again)
+	for i, part := range again {
 		p.record(part, began, &results[i], errs[i])
 	}
 }
 
-func isStateFull(err *counter.Error) bool { return err != nil && err.Code == counter.StateFull }
-
-func (p *presence) byGroup(batch []*lease) [][]*lease {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	groups := map[string][]*lease{}
-	for _, l := range batch {
-		groups[l.operation.Group] = append(groups[l.operation.Group], l)
+// split returns the parts in which to try again after err, or nil if err concerns all of the leases.
+func (p *presence) split(part []*lease, err *counter.Error, backlog bool) [][]*lease {
+	switch {
+	case err == nil, err.Code == counter.GroupClosed:
+		return nil
+	case isStateFull(err) && !part[0].noRoom, isRefusedByState(err): // find the contributions that cause it
+		return slices.Collect(slices.Chunk(part, 1))
+	case isStateFull(err) || backlog:
+		return partition(p, part, func(r *Renewal) string { return r.Group })
 	}
-	return slices.Collect(maps.Values(groups))
+	return nil
 }
 
-// propose proposes one mutation for each part.
-func (p *presence) propose(ctx context.Context, parts [][]*lease) (_ []counter.Result, _ []*counter.Error, backlog bool) {
-	mutations := make([]*counter.Mutation, len(parts))
+func isStateFull(err *counter.Error) bool { return err != nil && err.Code == counter.StateFull }
+
+// isRefusedByState reports whether the state machine has refused an entry with a gate, which is atomic.
+func isRefusedByState(err *counter.Error) bool {
+	return err != nil && err.Revision != 0 && err.Code.Info().Status < 429
+}
+
+// partition puts the leases with equal keys together.
+func partition[K comparable](p *presence, batch []*lease, keyOf func(*Renewal) K) [][]*lease {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	parts := map[K][]*lease{}
+	for _, l := range batch {
+		key := keyOf(&l.operation)
+		parts[key] = append(parts[key], l)
+	}
+	return slices.Collect(maps.Values(parts))
+}
+
+// propose proposes one mutation for each part, whose leases have the same gate. Each result has one
+// outcome for each lease.
+func (p *presence) propose(ctx context.Context, parts [][]*lease) (results []counter.Result, errs []*counter.Error, backlog bool) {
+	mutations, gates := make([]*counter.Mutation, len(parts)), make([]counter.Gate, len(parts))
 	p.mu.Lock()
 	backend := p.backend
 	for i, part := range parts {
 		// Limited keeps the room that is reserved for services. Without a user, no call is counted.
-		mutations[i] = &counter.Mutation{Independent: true, Batch: true, Caller: counter.Caller{Limited: true}, Operations: make([]counter.Operation, len(part))}
-		for j, l := range part {
-			mutations[i].Operations[j] = l.operation
+		m := &counter.Mutation{Independent: true, Batch: true, Caller: counter.Caller{Limited: true}, Operations: make([]counter.Operation, 0, len(part)+1)}
+		if gates[i] = part[0].operation.Gate; gates[i] != (counter.Gate{}) {
+			m.Independent, m.Operations = false, append(m.Operations, gates[i].Require())
 		}
+		for _, l := range part {
+			m.Operations = append(m.Operations, l.operation.Operation)
+		}
+		mutations[i] = m
 	}
 	p.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, renewalTimeout)
 	defer cancel()
-	return backend.TryProposeAll(ctx, mutations)
+	results, errs, backlog = backend.TryProposeAll(ctx, mutations)
+	for i, err := range errs {
+		switch {
+		case mutations[i].Independent:
+		case err == nil:
+			results[i].Outcomes = results[i].Outcomes[1:]
+		case err.Code == counter.ConditionFailed:
+			errs[i] = gates[i].Refusal(err)
+		}
+	}
+	return results, errs, backlog
 }
 
 // record schedules the next renewal of the leases in one mutation. Setting a contribution can be
@@ -278,7 +324,7 @@ func (p *presence) record(part []*lease, began time.Time, result *counter.Result
 	defer p.mu.Unlock()
 	for i, l := range part {
 		l.due, l.asked, l.refusal, l.noRoom = began, false, err, isStateFull(err)
-		if err == nil || l.noRoom {
+		if err == nil || l.noRoom || isRefusedByState(err) {
 			l.due = began.Add(time.Duration(l.operation.Expiry.Ms) * time.Millisecond / renewalsPerTTL)
 		}
 		if err == nil {

@@ -52,7 +52,7 @@ func openRoom(t *testing.T, refusals map[string]counter.Code) *room {
 func (r *room) enter(sponsor Sponsor, group string) (*Presence, *counter.Error) {
 	r.viewers++
 	o := counter.Operation{Group: group, Contributor: strconv.Itoa(r.viewers), Counters: []counter.Counter{{Key: "viewers"}}, Expiry: counter.Expiry{Ms: 1000}}
-	return r.Present(r.leader, sponsor, &o, func() bool { return true })
+	return r.Present(r.leader, sponsor, &Renewal{Operation: o}, func() bool { return true })
 }
 
 func (r *room) mustEnter(t *testing.T, class admission.Class, group string) *Presence {
@@ -136,7 +136,7 @@ func TestShortPollsKeepAViewerPresent(t *testing.T) {
 			began := time.Now()
 			var left time.Time
 			for ; time.Since(began) < 10*ttl; time.Sleep(pause) {
-				p, err := r.Present(leader, Sponsor{Class: admission.Users}, &o, func() bool { return true })
+				p, err := r.Present(leader, Sponsor{Class: admission.Users}, &Renewal{Operation: o}, func() bool { return true })
 				if err != nil {
 					t.Fatal(err)
 				}
