@@ -35,6 +35,7 @@ const (
 	OutOfBounds           Code = "out_of_bounds"
 	AlreadyApplied        Code = "already_applied"
 	ConditionFailed       Code = "condition_failed"
+	GroupClosed           Code = "group_closed"
 	HoldConfirmed         Code = "hold_confirmed"
 	CounterInUse          Code = "counter_in_use"
 	TooManyCounters       Code = "too_many_counters"
@@ -96,6 +97,7 @@ var codes = []CodeInfo{
 	{OutOfBounds, "A value would be outside the bounds of the request.", 409, 0, true},
 	{AlreadyApplied, "A change with this ID was applied before.", 409, 0, true},
 	{ConditionFailed, "A condition of the batch is not met.", 409, 0, true},
+	{GroupClosed, "The group is closed to this write.", 409, 0, true},
 	{HoldConfirmed, "A hold with this ID was confirmed recently.", 409, 0, true},
 	{CounterInUse, "The counter includes holds or contributions.", 409, 10004, true},
 	{TooManyCounters, "The group would hold more than 20 counters.", 409, 10063, true},

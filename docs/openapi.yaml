@@ -3208,6 +3208,7 @@ components:
         - out_of_bounds
         - already_applied
         - condition_failed
+        - group_closed
         - hold_confirmed
         - counter_in_use
         - too_many_counters
