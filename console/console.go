@@ -12,6 +12,7 @@
 //	callers.js               the busiest callers
 //	groups.js, group.js      the list of groups; the counters and holds of one
 //	changes.js               makes each change once, and shows it while it is pending or has failed
+//	questions.js             what the page asks before it sets or deletes a counter
 //	usage.js                 the data size by prefix
 //	rankings.js              rankings, and the contributors of a counter
 //	pages.js                 a list with pages

@@ -23,7 +23,8 @@ export class ClusterView {
   show(cluster, { nodes, elections, activity, callers } = { nodes: {}, elections: [] }) {
     const reports = new Map(Object.entries(nodes))
     const committed = Math.max(...cluster.members.map(({ commitIndex }) => commitIndex))
-    this.#traffic.add(committed, reports)
+    // After a restart, the commit index is 0 until there is a leader, and then jumps to its old value.
+    this.#traffic.add(cluster.notReady ? undefined : committed, reports)
     showSummary(cluster, reports)
     $('#cluster tbody').replaceChildren(...cluster.members.map((member) => row(member, reports.get(member.id), committed, this.#traffic.latencies.get(member.id), !cluster.notReady)))
     showActivity(activity)
@@ -36,8 +37,9 @@ export class ClusterView {
     $('#events').replaceChildren(...[...this.#events.values()].map(({ time, text }) => element('li', {}, element('time', {}, formatTime(time)), text)))
   }
 
-  /** Stops saying which nodes are up, until the next call of show. */
+  /** Leaves a gap in the charts, and stops saying which nodes are up, until the next call of show. */
   showUnknown() {
+    this.#traffic.addGap()
     write($('#health b'), 'unknown')
     write($('#health small'), 'no answer')
     $('#health').classList.add('alarm')
@@ -56,10 +58,12 @@ function showSummary({ members, leader, level, levelHeld, node, archive, notRead
   }
   const up = members.filter(({ reachable }) => reachable).length
   tile('#health', `${up} of ${members.length} up`, `${leader ? `${leader.id} leads` : 'no leader'}${notReady ? '' : ` · level ${level}${levelHeld ? ', held' : ''}`}`)
-  $('#archive').hidden = !archive
   if (archive) {
+    $('#archive').hidden = false
     const { lagSeconds, revision } = archive
     tile('#archive', lagSeconds ? `${format(Math.ceil(lagSeconds))} s behind` : 'up to date', revision ? `up to revision ${revision}` : 'nothing to restore yet')
+  } else {
+    tile('#archive', '–', `not reported by ${node}`) // hiding the tile again could move the page
   }
   $('#memory meter').hidden = true
   if (!reports.has(node)) return ['#total', '#viewers', '#memory', '#disk'].forEach((id) => tile(id, '–', `not reported by ${node}`))

@@ -1,25 +1,30 @@
-import { NoChange, isPending, makeChange } from './changes.js'
+import { NoChange } from './changes.js'
 import { Chart, History } from './chart.js'
-import { $, element, format, isAimedAt, plural, repeat, showName, showRows, write } from './dom.js'
+import { $, element, format, isAimedAt, repeat, showName, showRows, write } from './dom.js'
 import { REFRESH_MS } from './pages.js'
-import { CONTRIBUTIONS_PATH, showContributors } from './rankings.js'
+import { HOLDS_PATH, questionForDelete, questionForSet } from './questions.js'
+import { showContributors } from './rankings.js'
 
 /**
  * @typedef {object} Access how the caller reaches the cluster
  * @property {import('../../sdk/js/types/index.d.ts').Chat} tally
  * @property {import('./nodes.js').Nodes} nodes
  * @property {import('./nodes.js').Get} get
+ * @property {import('./changes.js').Changes} changes
  * @property {(verb: string) => boolean} may says whether the caller's token has a permission
  */
 
 const HOLDS_UNFOLDED = 3
 const HOLDS_MAX = 100
+/** The operations of the form, by the name of their call and their permission. */
+const OPERATIONS = { set: ['Set', 'to'], increase: ['Increase', 'by'], decrease: ['Decrease', 'by'] }
 
 /** Shows the counters of a group, and changes them. One of them has a chart and its contributors. */
 export class GroupView {
   #tally
   #nodes
   #get
+  #changes
   #group
   #may
   #signal
@@ -39,10 +44,11 @@ export class GroupView {
    * @param {string} group
    * @param {AbortSignal} signal ends the view
    */
-  constructor({ tally, nodes, get, may }, group, signal) {
+  constructor({ tally, nodes, get, changes, may }, group, signal) {
     this.#tally = tally
     this.#nodes = nodes
     this.#get = get
+    this.#changes = changes
     this.#group = group
     this.#may = may
     this.#signal = signal
@@ -50,12 +56,15 @@ export class GroupView {
     write($('#group-title'), showName(group))
     for (const list of document.querySelectorAll('#group ul')) list.replaceChildren()
     $('#holds details').open = false
-    const form = $('#set')
+    const form = $('#edit')
+    const allowed = Object.entries(OPERATIONS).filter(([verb]) => may(verb))
+    form.elements.operation.replaceChildren(...allowed.map(([value, words]) => element('option', { value }, words.join(' '))))
     form.reset()
-    form.hidden = !may('set')
+    form.hidden = allowed.length === 0
+    form.addEventListener('input', () => this.#show(), { signal })
     form.addEventListener('submit', (event) => {
       event.preventDefault()
-      this.#set(form)
+      this.#submit(form)
     }, { signal })
     this.#fail()
     try {
@@ -73,29 +82,18 @@ export class GroupView {
   }
 
   /** @param {HTMLFormElement} form */
-  async #set(form) {
-    const [key, value, ttl] = ['key', 'value', 'ttl'].map((name) => form.elements[name].value)
-    const send = (options) => this.#tally.set(this.#group, key, BigInt(value), { ...options, ...(ttl && { ttl }) })
-    const applied = await this.#change(['counter', key], `Set ${showName(key)} to ${format(value)}`, send, () => this.#confirmSet(key))
-    const untouched = form.elements.key.value === key && form.elements.value.value === value
-    if (applied && untouched && !this.#signal.aborted) form.reset()
-  }
-
-  /**
-   * Asks before a counter is set that has contributors.
-   *
-   * @param {string} key
-   * @returns {Promise<boolean>}
-   */
-  async #confirmSet(key) {
-    const [name, group] = [showName(key), showName(this.#group)]
-    try {
-      const { count } = await this.#get(CONTRIBUTIONS_PATH, { group: this.#group, key, limit: 1 })
-      return count === 0 || confirm(`In ${group}, the counter ${name} has ${plural(count, 'contributor')}. Their contributions stay, and are subtracted when they are removed. Set it anyway?`)
-    } catch (error) {
-      if (error.reason === 'invalid_request') return true // the change gets the same answer
-      return confirm(`In ${group}, the contributors of ${name} cannot be read. If it has any, their contributions stay. Set it anyway?`)
-    }
+  async #submit(form) {
+    const { elements } = form
+    const [verb, key, value, ttl] = ['operation', 'key', 'value', 'ttl'].map((name) => elements[name].value)
+    const [tally, group, expiry] = [this.#tally, this.#group, ttl ? { ttl } : {}]
+    const change = verb === 'set'
+      ? { send: (options) => tally.set(group, key, BigInt(value), { ...options, ...expiry }), question: () => questionForSet(this.#get, group, key) }
+      : { send: (options) => tally[verb](group, key, { ...options, ...expiry, value: BigInt(value) }) }
+    const [title, preposition] = OPERATIONS[verb]
+    const applied = await this.#change(['counter', key], `${title} ${showName(key)} ${preposition} ${format(value)}`, change)
+    const untouched = elements.key.value === key && elements.value.value === value
+    // The operation stays, so that the next amount of an increase is not set by mistake.
+    if (applied && untouched && !this.#signal.aborted) for (const input of form.querySelectorAll('input')) input.value = ''
   }
 
   /** @param {Error} [error] why the group cannot be shown */
@@ -110,11 +108,10 @@ export class GroupView {
   /**
    * @param {['counter' | 'hold', string]} target
    * @param {string} action
-   * @param {(options: object) => Promise<unknown>} send
-   * @param {() => Promise<boolean> | boolean} [ask]
+   * @param {Omit<import('./changes.js').Change, 'subject' | 'action'>} change
    */
-  async #change(target, action, send, ask) {
-    const outcome = makeChange({ subject: this.#subject(target), action: `${action} in ${showName(this.#group)}`, send, ask })
+  async #change(target, action, change) {
+    const outcome = this.#changes.make({ ...change, subject: this.#subject(target), action: `${action} in ${showName(this.#group)}` })
     this.#show()
     const applied = await outcome
     if (applied && target[0] === 'hold') this.#holds = { ...this.#holds, holds: this.#holds.holds.filter(({ hold }) => hold !== target[1]) }
@@ -138,13 +135,15 @@ export class GroupView {
       row.firstChild.ariaPressed = key === this.#chosen?.key
       this.#markPending(row, ['counter', key])
     })
-    this.#markPending($('#set'), ['counter', $('#set').elements.key.value])
+    const form = $('#edit')
+    write(form.querySelector('button'), OPERATIONS[form.elements.operation.value]?.[0] ?? '')
+    this.#markPending(form, ['counter', form.elements.key.value])
     this.#showHolds()
 
     const isKnown = this.#counters && this.#lastRead && !this.#mayBeOld
     write($('#no-counters'), keys.length > 0 || $('#group [role=alert]').textContent ? '' : isKnown ? 'No counters' : 'Not known yet')
     const isOld = keys.length > 0 && this.#mayBeOld
-    write($('#old'), isOld ? 'These values may be old: the node cannot confirm them.' : '')
+    write($('#old'), isOld ? 'These values may be old.' : '')
     $('#group').classList.toggle('old', isOld)
     if (!this.#counters?.has(this.#chosen?.key)) this.#choose(keys[0])
   }
@@ -156,7 +155,7 @@ export class GroupView {
    * @param {['counter' | 'hold', string]} target
    */
   #markPending(place, target) {
-    for (const button of place.querySelectorAll('button:not(.key)')) button.ariaDisabled = isPending(this.#subject(target))
+    for (const button of place.querySelectorAll('button:not(.key, .step)')) button.ariaDisabled = this.#changes.isPending(this.#subject(target))
   }
 
   /** @param {string} [key] */
@@ -181,19 +180,25 @@ export class GroupView {
 
   #row(key) {
     const [tally, group, name] = [this.#tally, this.#group, showName(key)]
-    const button = (verb, text, title, onclick) => element('button', { hidden: !this.#may(verb), ariaLabel: `${title} ${name}`, title, onclick }, text)
-    const change = (verb, text, title, ask) => button(verb, text, title, () => this.#change(['counter', key], `${title} ${name}`, (options) => tally[verb](group, key, options), ask))
+    const button = (verb, text, title, onclick, className = '') => element('button', { className, hidden: !this.#may(verb), ariaLabel: `${title} ${name}`, title, onclick }, text)
+    const change = (verb, title, how) => this.#change(['counter', key], `${title} ${name}`, { ...how, send: (options) => tally[verb](group, key, options) })
+    // If a pending click blocked the next one, the result of a double click would depend on the latency.
+    const step = (verb, text, title) => button(verb, text, title, () => change(verb, title, { everyClick: true }), 'step')
     return element('li', {},
       element('button', { className: 'key', title: 'Show its chart and contributors', onclick: () => this.#choose(key) }, element('b', {}, name), element('small')),
       element('output', { className: 'number', ariaLive: 'off' }),
       element('span', { className: 'buttons' },
-        change('decrease', '−', 'Decrease'),
-        change('increase', '+', 'Increase'),
-        button('set', 'Set', 'Set', () => {
-          $('#set').elements.key.value = key
-          $('#set').elements.value.focus()
-        }),
-        change('delete', 'Delete', 'Delete', () => confirm(`Delete the counter ${name}?`))))
+        step('decrease', '−', 'Decrease'),
+        step('increase', '+', 'Increase'),
+        element('button', { hidden: $('#edit').hidden, ariaLabel: `Edit ${name}`, title: 'Set it, or change it by any amount', onclick: () => this.#edit(key) }, 'Edit'),
+        button('delete', 'Delete', 'Delete', () => change('delete', 'Delete', { question: () => questionForDelete(this.#get, group, key) }))))
+  }
+
+  /** @param {string} key */
+  #edit(key) {
+    const { elements } = $('#edit')
+    elements.key.value = key
+    elements.value.focus()
   }
 
   /** Confirms the values, and reads what events do not include: expiry times and the list of holds. */
@@ -207,7 +212,7 @@ export class GroupView {
     this.#expires = data.expires ?? {}
     // After an outage, the watch may return later than reads do.
     if (this.#counters === before) this.#take(data.counters)
-    const holds = await this.#get('/v1/groups/-/holds', { group: this.#group, int64: 'string', limit: HOLDS_MAX }, this.#signal).catch(() => undefined)
+    const holds = await this.#get(HOLDS_PATH, { group: this.#group, int64: 'string', limit: HOLDS_MAX }, this.#signal).catch(() => undefined)
     if (holds && read === this.#reads) this.#holds = holds
     this.#show()
   }
@@ -218,7 +223,7 @@ export class GroupView {
       const existed = await tally.releaseHold(group, hold, options)
       if (!existed) throw new NoChange('the hold had already been confirmed or released, or had expired')
     }
-    const end = (text, hold, send) => element('button', { ariaLabel: `${text} ${showName(hold)}`, onclick: () => this.#change(['hold', hold], `${text} the hold ${showName(hold)}`, send) }, text)
+    const end = (text, hold, send) => element('button', { ariaLabel: `${text} ${showName(hold)}`, onclick: () => this.#change(['hold', hold], `${text} the hold ${showName(hold)}`, { send }) }, text)
     const create = ({ hold }) => element('li', {},
       element('p', {}, element('b', {}, showName(hold)), element('small')),
       element('span', { className: 'buttons', hidden: !this.#may('increase') && !this.#may('decrease') },

@@ -1,6 +1,7 @@
+import { Changes } from './changes.js'
 import { ClusterView } from './cluster.js'
-import { $, element, repeat, showName, write } from './dom.js'
-import { showFindings, showOutage } from './findings.js'
+import { $, element, plural, repeat, showName, write } from './dom.js'
+import { showFindings, showLimits, showOutage } from './findings.js'
 import { GroupView } from './group.js'
 import { listGroups } from './groups.js'
 import { Nodes } from './nodes.js'
@@ -13,7 +14,10 @@ import { USAGE_HASH, showUsage } from './usage.js'
 const base = new URL('..', location.href).href
 const members = $('meta[name=members]').content.split(' ').filter(Boolean)
 const nodes = new Nodes([base, ...members])
+const emptyDashboard = $('#dashboard').cloneNode(true)
 let session = new AbortController()
+/** @type {Changes | undefined} of the session */
+let changes
 
 /** Begins a session, which ends when another one begins. The token is only in its closures. */
 function begin(token) {
@@ -25,6 +29,7 @@ function begin(token) {
   signal.addEventListener('abort', () => tally.destroy())
   const get = nodes.reader(token, (why) => !signal.aborted && askForToken(token && `The nodes do not accept this token: ${why}`))
   const claims = new Claims(token)
+  changes = new Changes(signal)
 
   const checked = async () => {
     await nodes.check()
@@ -51,15 +56,15 @@ function begin(token) {
         refusal = `This token does not show the cluster: ${error.message}.`
       }
       if (signal.aborted) return
-      if (!view) start({ tally, nodes, get, may: claims.may }, signal)
+      if (!view) start({ tally, nodes, get, changes, may: claims.may }, signal)
       $('#sign-out').hidden = !token
       write($('#holder'), claims.holder)
-      write($('#limits'), refusal ? [refusal, ...claims.limits].join(' ') : '')
       $('#dashboard').classList.toggle('limited', Boolean(refusal))
       view ??= new ClusterView(signal)
       current = new Date()
-      showFindings(refusal ? [] : replies[1]?.findings)
-      if (!refusal) view.show(...replies)
+      if (refusal) return showLimits(refusal, claims.limits)
+      showFindings(replies[1]?.findings)
+      view.show(...replies)
     })
   })
 }
@@ -106,13 +111,17 @@ function decode(name) {
   }
 }
 
+/** Ends the session, and removes all that it has shown, because the next token may see less. */
 function askForToken(problem = '') {
+  const unsettled = changes?.unsettled
+  const warning = unsettled ? `The outcome of ${plural(unsettled, 'change')} is unknown. Check the counters before you try again.` : ''
   session.abort()
-  $('#dashboard').hidden = true
+  $('#dashboard').replaceWith(emptyDashboard.cloneNode(true))
+  document.title = 'Tally'
   $('#sign-out').hidden = true
   write($('#holder'), '')
   $('#entrance').hidden = false
-  $('#sign-in [role=alert]').textContent = problem
+  $('#sign-in [role=alert]').textContent = [warning, problem].filter(Boolean).join(' ')
   $('#sign-in input').focus()
 }
 
@@ -136,5 +145,8 @@ $('#sign-in').addEventListener('submit', (event) => {
     askForToken(error.message)
   }
 })
-$('#sign-out').addEventListener('click', () => askForToken())
+$('#sign-out').addEventListener('click', () => {
+  askForToken()
+  history.replaceState(null, '', location.pathname) // the address names the open group
+})
 begin()

@@ -61,7 +61,7 @@ export class Pages {
     this.#list.classList.toggle('old', Boolean(error))
     if (error) {
       if (error.refused || cursors !== this.#shown) this.#list.replaceChildren()
-      write(this.#note, error.refused ? this.#explain(error) : `${this.#list.children.length > 0 ? 'This list may be old' : 'Not known yet'}: ${error.message}`)
+      write(this.#note, error.refused ? this.#explain(error) : this.#list.children.length > 0 ? 'This list may be old.' : `Not known yet: ${error.message}`)
     } else {
       this.#shown = cursors
       write(this.#note, this.#show(this.#list, page, cursors.length))

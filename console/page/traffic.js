@@ -14,7 +14,7 @@ const formatRate = (rate) => format(rate < 10 ? Number(rate.toFixed(1)) : Math.r
 /** Draws changes, latency and errors. The nodes report totals, so each value is a difference. */
 export class TrafficView {
   #charts
-  /** @type {{time: number, committed: number, reports: Map<string, Report>} | undefined} */
+  /** @type {{time: number, committed?: number, reports: Map<string, Report>} | undefined} */
   #last
   /** @type {Map<string, number | null>} the latest latency of each node in milliseconds */
   latencies = new Map()
@@ -35,7 +35,7 @@ export class TrafficView {
   }
 
   /**
-   * @param {number} committed the commit index
+   * @param {number | undefined} committed the commit index, if it is known
    * @param {Map<string, Report>} reports by node
    */
   add(committed, reports) {
@@ -49,9 +49,18 @@ export class TrafficView {
     const latency = (field, some) => percentile99(some.map(({ now, before }) => [now[field], before[field]]))
     this.latencies = new Map(pairs.map((pair) => [pair.id, latency('requestTimes', [pair])]))
     const [changes, latencies, errors] = this.#charts
-    changes(Math.max(0, committed - last.committed) / seconds)
+    changes(committed >= last.committed ? (committed - last.committed) / seconds : null)
     latencies(latency('requestTimes', pairs), latency('commitTimes', pairs))
     errors(rate('refused'), rate('failed'))
+  }
+
+  /** Records that the nodes have not answered. They may restart meanwhile, so their last totals are dropped. */
+  addGap() {
+    this.#last = undefined
+    const [changes, latencies, errors] = this.#charts
+    changes(null)
+    latencies(null, null)
+    errors(null, null)
   }
 }
 

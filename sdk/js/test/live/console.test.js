@@ -150,7 +150,7 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.keyboard.press('Enter')
       await page.getByRole('button', { name: 'Increase likes' }).click()
       await page.locator('#counters output', { hasText: '6' }).waitFor()
-      assert.deepEqual(await page.locator('#group .buttons button:visible, #set:visible, .admin:visible').allTextContents(), ['+'])
+      assert.deepEqual(await page.locator('#group .buttons button:visible, #edit option, .admin:visible').allTextContents(), ['+', 'Edit', 'Increase by'])
     })
 
     test('pages through 12,000 groups, and shows the most active and the figures of the nodes', async (t) => {
@@ -351,7 +351,7 @@ describe('the console', skipFor(missingForBrowser()), () => {
 
     /** @type {(page: import('playwright-core').Page, handle: (route: import('playwright-core').Route) => unknown) => Promise<unknown>} */
     const routeChanges = (page, handle) => page.route(/\/v1\/(batch|groups\/)/, (route) => (route.request().method() === 'GET' ? route.continue() : handle(route)))
-    const noneIsPending = (/** @type {import('playwright-core').Page} */ page) => page.locator('#changes .pending').waitFor({ state: 'detached' })
+    const noneIsPending = (/** @type {import('playwright-core').Page} */ page) => page.locator('#changes .pending').first().waitFor({ state: 'detached' })
 
     test('ends one hold for two clicks, and says if a hold has ended already', async (t) => {
       for (const hold of ['a', 'b', 'c', 'd']) await tally.increase('seats', 'sold', { hold, ttl: '1h' })
@@ -396,7 +396,7 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await routeChanges(page, async (route) => route.fulfill({ response: await route.fetch().finally(() => mayRespond) }))
       await page.getByLabel('Counter', { exact: true }).fill('likes')
       await page.getByLabel('Value').fill('100')
-      const click = await aimAt(page.locator('#set button'))
+      const click = await aimAt(page.locator('#edit button'))
       await click()
       await click()
       await page.locator('#counters output', { hasText: '100' }).waitFor()
@@ -412,8 +412,7 @@ describe('the console', skipFor(missingForBrowser()), () => {
       const page = await openGroup(t, 'doubt')
       await page.clock.install()
       await routeChanges(page, (route) => route.fetch().then(() => route.abort()).catch(() => {}))
-      const click = await aimAt(page.getByRole('button', { name: 'Increase likes' }))
-      for (let i = 0; i < 3; i++) await click()
+      await page.getByRole('button', { name: 'Increase likes' }).click()
       await page.getByText('Increase likes in doubt is pending').waitFor()
       await page.locator('#counters output', { hasText: '1' }).waitFor()
       await page.clock.fastForward(20_000) // the call times out
@@ -422,15 +421,139 @@ describe('the console', skipFor(missingForBrowser()), () => {
       assert.deepEqual([await page.locator('#changes').innerText(), await tally.get('doubt')], ['', { likes: 1 }])
     })
 
-    test('does not deny a change whose outcome is unknown at sign-out', async (t) => {
-      await tally.set('leaving', 'likes', 0)
-      const page = await openGroup(t, 'leaving')
-      await routeChanges(page, (route) => route.fetch().then(() => route.abort()).catch(() => {}))
-      await page.getByRole('button', { name: 'Increase likes' }).click()
-      await page.locator('#counters output', { hasText: '1' }).waitFor()
-      await page.getByRole('button', { name: 'Sign out' }).click()
+    test('counts both clicks of a double click on +, however slow the node is', async (t) => {
+      await tally.set('double', 'likes', 0)
+      const page = await openGroup(t, 'double')
+      const plus = page.getByRole('button', { name: 'Increase likes' })
+      // The button is in the corner in which the notices appear.
+      await page.setViewportSize({ width: 360, height: 300 })
+      await plus.evaluate((button) => button.scrollIntoView({ block: 'end' }))
+      await page.mouse.wheel(0, 20)
+      let respond = () => {}
+      const mayRespond = new Promise((resolve) => (respond = () => resolve(undefined)))
+      await routeChanges(page, (route) => mayRespond.then(() => route.continue()))
+      await plus.dblclick()
+      assert.equal(await page.locator('#changes .pending').count(), 2)
+      assert.equal(await page.evaluate(() => dispatchEvent(new Event('beforeunload', { cancelable: true }))), false, 'the page warns before it is left')
+      respond()
       await noneIsPending(page)
-      assert.match(await page.locator('#changes').innerText(), /^Increase likes in leaving may or may not have been applied/)
+      assert.deepEqual(await tally.get('double'), { likes: 2 })
+
+      await plus.dblclick({ delay: 200 })
+      await noneIsPending(page)
+      assert.deepEqual(await tally.get('double'), { likes: 4 })
+    })
+
+    test('changes a counter by the difference, as the refusal of a set advises', async (t) => {
+      await tally.set('stock', 'seats', 100)
+      await tally.decrease('stock', 'seats', { value: 2, hold: 'order', ttl: '1h' })
+      const page = await openGroup(t, 'stock')
+      const submit = async (/** @type {string} */ value) => {
+        await page.getByRole('button', { name: 'Edit seats' }).click()
+        await page.getByLabel('Value').fill(value)
+        await page.locator('#edit button').dblclick()
+        await noneIsPending(page)
+      }
+      await submit('348')
+      await page.getByText(/Set seats to 348 in stock failed.*by the difference/).first().waitFor()
+      await page.getByLabel('Operation').selectOption('Increase by')
+      assert.equal(await page.locator('#edit button').textContent(), 'Increase')
+      await submit('250')
+      assert.deepEqual(await tally.get('stock'), { seats: 348 })
+      await submit('9007199254740993')
+      await page.getByLabel('Operation').selectOption('Decrease by')
+      await submit('40')
+      assert.deepEqual(await tally.get('stock'), { seats: 9007199254741301n })
+    })
+
+    test('names the holds and contributions of a counter before it deletes it', async (t) => {
+      await tally.set('doomed', 'plain', 1)
+      for (const hold of ['order-1', 'order-2']) await tally.increase('doomed', 'sold', { hold, ttl: '1h' })
+      for (const [i, user] of ['ann', 'bob', 'cy', 'di', 'ed'].entries()) await tally.contribute('doomed', 'gifts', { user, value: 9 - i })
+      const page = await openGroup(t, 'doomed')
+      const ask = async (/** @type {string} */ key, /** @type {'accept' | 'dismiss'} */ answer) => {
+        const [question] = await Promise.all([
+          page.waitForEvent('dialog').then((dialog) => dialog[answer]().then(() => dialog.message())),
+          page.getByRole('button', { name: `Delete ${key}` }).click(),
+        ])
+        await noneIsPending(page)
+        return question
+      }
+      assert.equal(await ask('plain', 'dismiss'), 'Delete the counter plain in doomed?')
+      assert.match(await ask('sold', 'dismiss'), /^Delete the counter sold in doomed\?\s+This also deletes 2 open holds, .*: order-\d, order-\d\.$/)
+      assert.match(await ask('gifts', 'accept'), /\?\s+This also deletes the contributions of 5 users: ann, bob, cy and 2 more\.$/)
+      assert.deepEqual(await tally.get('doomed'), { plain: 1, sold: 2 })
+
+      await tally.batchGroupCounters({ operations: Array.from({ length: 1000 }, (_, i) => ({ op: 'increase', groupID: 'doomed', counters: { sold: 1 }, hold: `more-${i}`, ttl: '1h' })) })
+      assert.match(await ask('sold', 'dismiss'), /1,000 open holds.* and 997 more\. Only the first 1,000 holds of the group were read/)
+      await page.route(/\/(holds|contributions)\?/, (route) => route.abort())
+      assert.match(await ask('plain', 'dismiss'), /holds cannot be read.*contributors cannot be read/s)
+    })
+
+    test('shows nothing of one token to the next, but says that an outcome is unknown', async (t) => {
+      await tally.set('payroll', 'salary', 4710)
+      await tally.declareRanking('payroll', { prefix: 'payroll', key: 'salary' })
+      t.after(() => tally.deleteRanking('payroll'))
+      const page = await openGroup(t, 'payroll')
+      await page.locator('#rankings a', { hasText: 'payroll' }).waitFor()
+      await page.getByRole('button', { name: 'Edit salary' }).click()
+      await page.getByLabel('Value').fill('4712')
+      await page.getByLabel('Expires after').fill('soon')
+      await page.keyboard.press('Enter')
+      await page.getByText('Set salary to 4,712 in payroll failed').waitFor()
+      await routeChanges(page, (route) => route.fetch().then(() => route.abort()).catch(() => {}))
+      await page.getByRole('button', { name: 'Increase salary' }).click()
+      await page.locator('#counters output', { hasText: '4,711' }).waitFor()
+
+      // The HTML includes hidden elements.
+      const isClean = async () => assert.doesNotMatch(`${await page.evaluate('location.hash')} ${await page.content()}`, /payroll|salary|4,?71\d\b|was elected/)
+      await page.getByRole('button', { name: 'Sign out' }).click()
+      await page.locator('#sign-in').getByText('The outcome of 1 change is unknown.').waitFor()
+      await isClean()
+      await signIn(page, token({ groups: ['room:*'] }, secret))
+      await page.getByText('does not list these groups').waitFor()
+      await isClean()
+      assert.equal(await page.getByLabel('Value').inputValue(), '')
+    })
+
+    test('keeps its buttons in place while findings and outages come and go', async (t) => {
+      for (const hold of ['a', 'b', 'c']) await tally.increase('steady', 'sold', { hold, ttl: '1h' })
+      const page = await openGroup(t, 'steady')
+      const release = page.getByRole('button', { name: 'Release b' })
+      /** @type {object[]} */
+      let findings = []
+      await page.route('**/v1/cluster/overview?', (route) => route.fetch().then(async (response) => route.fulfill({ json: { ...await response.json(), findings } })).catch(() => {}))
+      const places = async () => {
+        const found = []
+        for (const width of [360, 820, 1100, 1280]) {
+          await page.setViewportSize({ width, height: 1000 })
+          found.push(await release.boundingBox())
+        }
+        return found
+      }
+      await release.waitFor()
+      await page.locator('#findings .well').waitFor()
+      const before = await places()
+
+      findings = ['member', 'disk', 'state'].map((code) => ({ code, severity: 'warning', text: `${code} ${'has a long text '.repeat(20)}`, next: 'run: tally status' }))
+      await page.getByRole('button', { name: '2 more' }).click()
+      assert.equal(await page.locator('#findings li:visible').count(), 3)
+      assert.deepEqual(await places(), before)
+      await page.getByRole('button', { name: '2 more' }).click()
+
+      findings = []
+      const everything = /./
+      await page.route(everything, (route) => route.abort())
+      await page.locator('.stale:has(#findings .critical) #group.old').waitFor()
+      assert.deepEqual(await places(), before)
+      const click = await aimAt(release)
+      await page.unroute(everything)
+      await page.locator('#findings .well').waitFor()
+      await click()
+      await noneIsPending(page)
+      const left = []
+      for await (const { hold } of tally.holds('steady')) left.push(hold)
+      assert.deepEqual(left.sort(), ['a', 'c'])
     })
 
     test('counts a click once while both followers are frozen', async (t) => {
@@ -555,6 +678,36 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.reload() // from a node that has not seen the election
       await signIn(page, admin)
       await elected(page)
+    })
+
+    test('leaves a gap in the chart of changes while all nodes restart', async (t) => {
+      for (let i = 0; i < 100; i++) await tally.increase('restart', 'likes')
+      const page = await open(t, cluster.nodes.n1)
+      // Of the charts on the first screen, only that of the changes has a single series.
+      await page.evaluate(`import('./chart.js').then(({ Chart }) => {
+        const { show } = Chart.prototype
+        Chart.prototype.show = function (history) {
+          if (history.columns.length === 2) globalThis.rates = history.columns[1]
+          show.call(this, history)
+        }
+      })`)
+      const hasRate = () => page.locator('#rate figcaption b', { hasText: /\d/ }).waitFor()
+      await signIn(page, admin)
+      await hasRate()
+      await cluster.run('down')
+      await page.locator('.stale').waitFor()
+      assert.equal(await page.evaluate('rates.at(-1)'), null)
+
+      // The election may end between two reads of the page, so the test repeats what a node says before it.
+      const electing = (/** @type {any} */ { members, ...rest }) => ({ ...rest, leader: undefined, notReady: 'there is no leader', members: members.map((/** @type {object} */ member) => ({ ...member, commitIndex: 0 })) })
+      let reads = 0
+      await page.route('**/v1/cluster?', (route) => route.fetch().then(async (response) => route.fulfill(reads++ < 2 ? { response, json: electing(await response.json()) } : { response })).catch(() => route.abort()).catch(() => {}))
+      await cluster.run('up')
+      await hasRate()
+      assert.ok(reads > 3, 'the chart has a value before the cluster has a leader')
+      /** @type {(number | null)[]} */
+      const rates = await page.evaluate('rates')
+      assert.ok(rates.every((rate) => (rate ?? 0) < 10), `the chart has a burst: ${rates}`)
     })
 
     // This test is the last, because it leaves the cluster without a quorum.
