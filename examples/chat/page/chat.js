@@ -12,6 +12,13 @@ const $ = (id) => document.getElementById(id)
 let waiting = 0
 let lastCall = Promise.resolve()
 
+// Tencent's methods keep no call beyond the life of the page. So the page warns before it is left.
+// Phones often skip that warning, so the next page in this tab also says what was waiting.
+addEventListener('beforeunload', (event) => waiting > 0 && event.preventDefault())
+const leftBehind = Number(sessionStorage.getItem('waiting'))
+sessionStorage.removeItem('waiting')
+if (leftBehind > 0) showProblem(`Calls that were waiting when you left, and may not have been saved: ${leftBehind}`)
+
 enter().catch((error) => {
   console.error(error)
   $('status').textContent = 'The room is not available right now. Please reload the page.'
@@ -30,6 +37,14 @@ async function enter() {
     updated = true
     $('likes').textContent = data.value
   })
+  // A connection can stay silent for a while before it fails, so the page also asks the browser.
+  let connected = true
+  const showConnection = () => showOutage(!connected || !navigator.onLine)
+  tim.on(TIM.EVENT.NET_STATE_CHANGE, ({ data }) => {
+    connected = data.state === TIM.TYPES.NET_STATE_CONNECTED
+    showConnection()
+  })
+  for (const type of ['offline', 'online']) addEventListener(type, showConnection)
   await tim.joinGroup({ groupID })
 
   const get = async () => (await tim.getGroupCounters({ groupID, keyList: [key] })).data.counters[key] ?? 0
@@ -82,7 +97,14 @@ async function withinRateLimit(call) {
 /** @param {number} change */
 function countWaiting(change) {
   waiting += change
-  $('status').textContent = waiting === 0 ? 'No calls are waiting.' : `Calls that are waiting: ${waiting}`
+  sessionStorage.setItem('waiting', String(waiting))
+  $('status').textContent = waiting === 0 ? 'No calls are waiting.' : `Calls that are waiting: ${waiting}. Keep this page open.`
+}
+
+/** @param {boolean} unavailable */
+function showOutage(unavailable) {
+  $('likes').classList.toggle('old', unavailable)
+  $('outage').textContent = unavailable ? 'The room cannot be reached, so the number may be old. The page keeps trying.' : ''
 }
 
 /**
@@ -91,7 +113,11 @@ function countWaiting(change) {
  */
 function showFailure(name, error) {
   console.error(error)
-  const text = error.definite ? `Your ${name} failed, and nothing was changed.` : `Your ${name} may not have been saved.`
+  showProblem(error.definite ? `Your ${name} failed, and nothing was changed.` : `Your ${name} may not have been saved.`)
+}
+
+/** @param {string} text */
+function showProblem(text) {
   $('problems').prepend(Object.assign(document.createElement('p'), { textContent: `${new Date().toLocaleTimeString()}: ${text}` }))
 }
 

@@ -30,6 +30,35 @@ test('the chat room shows each call in two windows, and counts 40 fast taps', sk
 
   await bob.evaluate("for (let i = 0; i < 40; i++) document.getElementById('increase').click()")
   await bob.getByText('No calls are waiting.').waitFor()
-  assert.equal(await bob.getByRole('alert').textContent(), '')
+  assert.deepEqual(await bob.getByRole('alert').allTextContents(), ['', ''])
   for (const page of [ann, bob]) await page.getByRole('heading', { name: 'Likes: 49' }).waitFor()
+
+  await t.test('an offline page says that its number may be old, and catches up', async () => {
+    await ann.context().setOffline(true)
+    await ann.getByText('the number may be old').waitFor()
+    await bob.getByRole('button', { name: 'Increase' }).click()
+    await bob.getByRole('heading', { name: 'Likes: 50' }).waitFor()
+    await ann.context().setOffline(false)
+    await ann.getByRole('heading', { name: 'Likes: 50' }).waitFor()
+    await ann.getByText('the number may be old').waitFor({ state: 'detached' })
+  })
+
+  await t.test('a reload warns of waiting calls, and the next page reports them', async () => {
+    /** @type {string[]} */
+    const dialogs = []
+    bob.on('dialog', (dialog) => dialog.accept(void dialogs.push(dialog.type())))
+    // The rate limit keeps these calls waiting for longer than the test may take.
+    await bob.evaluate("for (let i = 0; i < 900; i++) document.getElementById('increase').click()")
+    await bob.reload()
+    await bob.getByText(/when you left, and may not have been saved: \d{3}$/).waitFor()
+    await bob.getByText('No calls are waiting.').waitFor()
+    await bob.reload()
+    await bob.getByText('No calls are waiting.').waitFor()
+    assert.deepEqual([dialogs, await bob.locator('#problems').textContent()], [['beforeunload'], ''])
+  })
+
+  await t.test('a page that is online says so too if no node answers', async () => {
+    await (await starting).stop()
+    await ann.getByText('the number may be old').waitFor()
+  })
 })
