@@ -53,16 +53,24 @@ export async function startNodes({ rules, guests }) {
   const endpoints = [0, 1, 2].map((i) => `http://127.0.0.1:${port + i}`)
   console.log(`The nodes: ${endpoints.join(' ')}`)
 
-  /** Kills the leader at each line of input, or starts it again. */
-  async function killLeaderAtEnter() {
+  /**
+   * Kills the leader at each empty line of input, or starts it again.
+   *
+   * @param {Map<string, () => Promise<string>>} [commands] for other lines; each returns what to print
+   */
+  async function killLeaderAtEnter(commands = new Map()) {
     let killed = ''
-    for await (const _ of readline.createInterface({ input: process.stdin })) {
+    for await (const line of readline.createInterface({ input: process.stdin })) {
       try {
+        if (line.trim() !== '') {
+          console.log(await commands.get(line.trim())?.() ?? `Type ${[...commands.keys(), 'nothing'].join(' or ')} before Enter.`)
+          continue
+        }
         if (killed) await cluster('start', killed)
         killed = killed ? '' : (await cluster('kill', 'leader')).split(' ')[0]
         console.log(killed ? `The leader ${killed} was killed. Enter starts it again.` : 'All nodes run. Enter kills the leader.')
-      } catch (error) {
-        console.error(/** @type {{stderr: string}} */ (error).stderr)
+      } catch (/** @type {any} */ error) {
+        console.error(error.stderr || error.message)
       }
     }
   }

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ANSWERS, GIFTS, STREAMS, minuteOf } from './page/catalog.js'
 
-/** @typedef {import('../../sdk/js/types/index.d.ts').BatchOperation} Operation */
+/** @typedef {import('../../sdk/js/types/index.d.ts').Operation} Operation */
 
 const GIVERS = ['Mia', 'Noah', 'Yuki', 'Omar', 'Lena', 'Ravi', 'Sofia', 'Tom', 'Ines', 'Kofi']
 const STAY_SECONDS = 60
@@ -18,48 +18,49 @@ let guests = 0
 /**
  * Returns what the audience of a stream does within some seconds.
  *
- * @param {string} groupID
+ * @param {string} group
  * @param {number} size about so many watch
  * @param {number} seconds
  * @param {number} ago in seconds
  * @returns {Operation[]}
  */
-function act(groupID, size, seconds, ago) {
+function act(group, size, seconds, ago) {
   const time = Date.now() - 1000 * ago
   const mood = 1 + 0.55 * Math.sin(time / 420_000) + 0.3 * Math.sin(time / 110_000)
   const guest = () => `guest-${guests++}`
   return [
     ...about(ago < STAY_SECONDS ? (size * seconds) / STAY_SECONDS : 0, () => [
-      { op: 'contribute', groupID, existing: true, user: guest(), counters: { viewers: 1 }, ttl: `${STAY_SECONDS - ago}s` },
+      { op: 'contribute', group, key: 'viewers', user: guest(), ttl: `${STAY_SECONDS - ago}s` },
     ]),
     ...about((size * seconds * mood) / 2000, () => /** @type {Operation[]} */ ([
-      { op: 'contribute', groupID, existing: true, user: guest(), counters: { likes: 1 } },
+      { op: 'contribute', group, key: 'likes', user: guest() },
       // The backend counts only the likes that come while it runs.
-      { op: 'increase', groupID: minuteOf(groupID, time), counters: { likes: 1 }, ttlIfNone: `${3600 - ago}s` },
+      { op: 'increase', group: minuteOf(group, time), key: 'likes', ttlIfNone: `${3600 - ago}s` },
     ]).slice(0, ago > 0 ? 2 : 1)),
-    ...about((size * seconds) / 6000, () => [{ op: 'contribute', groupID, existing: true, user: guest(), counters: { [pick([...ANSWERS.keys()])]: 1 } }]),
-    ...about((size * seconds) / 80_000, () => [{ op: 'increase-contribution', groupID, existing: true, user: pick(GIVERS), counters: { gifts: pick([...GIFTS.values()]) } }]),
+    ...about((size * seconds) / 6000, () => [{ op: 'contribute', group, key: pick([...ANSWERS.keys()]), user: guest() }]),
+    ...about((size * seconds) / 80_000, () => [{ op: 'increaseContribution', group, key: 'gifts', user: pick(GIVERS), value: pick([...GIFTS.values()]) }]),
   ]
 }
 
 /**
- * Makes up the last hour, and then continues until the streams end.
+ * Makes up the last hour, and then continues in each stream while it is open.
  *
  * @param {import('../../sdk/js/types/index.d.ts').Chat} tally with the token of a service
  */
 export async function simulate(tally) {
-  const all = (/** @type {number} */ seconds, /** @type {number} */ ago) => [...STREAMS.keys()].flatMap((id, i) => act(id, 1300 * 0.6 ** i, seconds, ago))
-  const past = Array.from({ length: 3540 }, (_, i) => all(1, i + 1)).reverse().flat()
-  while (past.length > 0) await tally.batchGroupCounters({ operations: past.splice(0, BATCH_MAX) })
-  void (async () => {
-    for (;;) {
-      await sleep(500)
-      try {
-        await tally.batchGroupCounters({ operations: all(0.5, 0) })
-      } catch (/** @type {any} */ error) {
-        if (error.reason === 'counter_not_found') return
-        console.warn(`the audience: ${error.message}`)
+  await Promise.all([...STREAMS.keys()].map(async (group, i) => {
+    const size = 1300 * 0.6 ** i
+    /** @param {Operation[]} operations rules do not apply to a service, so it adds the condition itself */
+    const send = (operations) => tally.batch([{ op: 'require', group, key: 'open', min: 1 }, ...operations]).catch((error) => {
+      if (error.reason !== 'condition_failed') console.warn(`the audience: ${error.message}`)
+    })
+    const past = Array.from({ length: 3540 }, (_, ago) => act(group, size, 1, ago + 1)).reverse().flat()
+    while (past.length > 0) await send(past.splice(0, BATCH_MAX - 1))
+    void (async () => {
+      for (;;) {
+        await sleep(500)
+        await send(act(group, size, 0.5, 0))
       }
-    }
-  })()
+    })()
+  }))
 }

@@ -1,5 +1,5 @@
-// The whole backend: it opens streams, signs users in, books gifts, and keeps the chart. For
-// everything else the page calls Tally.
+// The whole backend: it opens and ends streams, signs users in, books gifts, and keeps the chart.
+// For everything else the page calls Tally.
 
 import { timingSafeEqual } from 'node:crypto'
 import { sign, signature } from '../token.js'
@@ -8,8 +8,8 @@ import { ANSWERS, GIFTS, STREAMS, minuteOf, walletOf } from './page/catalog.js'
 const WELCOME_COINS = 300
 
 /**
- * Creates all counters of a stream. They expire together, with everyone's likes, votes and gifts.
- * Later changes have `existing`, so none of them brings a counter back.
+ * Opens or reopens a stream. Its counters expire together, with everyone's likes, votes and gifts.
+ * So does `open`, without which no later write can bring a counter back.
  *
  * @param {import('../../sdk/js/types/index.d.ts').Chat} tally with the token of a service
  * @param {string} stream
@@ -17,7 +17,20 @@ const WELCOME_COINS = 300
  */
 export function openStream(tally, stream, ttl) {
   const keys = ['viewers', 'likes', 'gifts', ...ANSWERS.keys(), ...GIFTS.keys()]
-  return tally.batch(keys.map((key) => ({ op: 'increase', group: stream, key, value: 0, ttl })))
+  return tally.batch([
+    { op: 'set', group: stream, key: 'open', value: 1, ttl },
+    ...keys.map((key) => /** @type {const} */ ({ op: 'increase', group: stream, key, value: 0, ttl })),
+  ])
+}
+
+/**
+ * Ends a stream. The rules then refuse likes and votes, and all results stay readable.
+ *
+ * @param {import('../../sdk/js/types/index.d.ts').Chat} tally with the token of a service
+ * @param {string} stream
+ */
+export function endStream(tally, stream) {
+  return tally.set(stream, 'open', 0)
 }
 
 /**
@@ -85,13 +98,14 @@ async function payGift(tally, { id, user, stream, gift }) {
   const value = GIFTS.get(gift)
   try {
     await tally.batch([
+      { op: 'require', group: stream, key: 'open', min: 1 }, // rules apply only to users
       { op: 'decrease', group: walletOf(user), key: 'coins', value, min: 0 },
-      { op: 'increase', group: stream, key: gift, existing: true },
+      { op: 'increase', group: stream, key: gift },
       { op: 'increaseContribution', group: stream, key: 'gifts', user, value },
-    ], { once: { id: `gift:${id}`, ttl: '24h' } })
+    ], { once: { id: `gift:${id}`, group: walletOf(user), ttl: '24h' } })
   } catch (/** @type {any} */ error) {
     if (error.reason === 'out_of_bounds') throw new RangeError('You have too few coins.', { cause: error })
-    if (error.reason === 'counter_not_found') throw new RangeError('This stream has ended.', { cause: error })
+    if (error.reason === 'condition_failed') throw new RangeError('The stream has ended, so your gift was not sent.', { cause: error })
     ignoreRepeat(error)
   }
 }

@@ -7,12 +7,12 @@ import { startNodes } from '../nodes.js'
 import { site } from '../site.js'
 import { sign } from '../token.js'
 import { simulate } from './audience.js'
-import { backend, keepChart, openStream } from './backend.js'
+import { backend, endStream, keepChart, openStream } from './backend.js'
 import { STREAMS } from './page/catalog.js'
 
 const { values: options } = parseArgs({ options: { port: { type: 'string', default: '8100' }, ttl: { type: 'string', default: '24h' }, alone: { type: 'boolean' }, help: { type: 'boolean' } } })
 if (options.help) {
-  console.log('usage: node examples/live/start.js [--port 8100] [--ttl 24h] [--alone]\n--ttl says when the streams end. --alone leaves out the simulated viewers.')
+  console.log('usage: node examples/live/start.js [--port 8100] [--ttl 24h] [--alone]\n--ttl says when the counters of the streams expire. --alone leaves out the simulated viewers.')
   process.exit()
 }
 
@@ -20,7 +20,9 @@ const nodes = await startNodes({ rules: new URL('rules.yaml', import.meta.url) }
 const { endpoints, secret } = nodes
 
 const tally = connect(endpoints, { token: sign(secret, 'backend', 'service') })
-await Promise.all([...STREAMS.keys()].map((stream) => openStream(tally, stream, options.ttl)))
+const openAll = () => Promise.all([...STREAMS.keys()].map((stream) => openStream(tally, stream, options.ttl)))
+const endAll = () => Promise.all([...STREAMS.keys()].map((stream) => endStream(tally, stream)))
+await openAll()
 await tally.declareRanking('busiest', { prefix: 'live:', key: 'viewers' })
 if (!options.alone) await simulate(tally)
 await keepChart(tally)
@@ -32,6 +34,10 @@ The console: ${endpoints[0]}/console/ with the token
 ${nodes.adminToken}
 
 Open http://127.0.0.1:${/** @type {import('node:net').AddressInfo} */ (server.address()).port}/ in a few windows.
-Enter kills the leader, and Ctrl-C ends everything.`)
+Enter kills the leader, and Ctrl-C ends everything.
+Type end or open, and press Enter, to end or reopen the streams.`)
 
-await nodes.killLeaderAtEnter()
+await nodes.killLeaderAtEnter(new Map([
+  ['end', () => endAll().then(() => 'The streams have ended.')],
+  ['open', () => openAll().then(() => 'The streams are open.')],
+]))

@@ -2,8 +2,11 @@
 
 import { connect } from '../../../sdk/js/src/index.js'
 import { ANSWERS, STREAMS, minuteOf, walletOf } from './catalog.js'
+import { deliverGifts } from './gifts.js'
 import { detectOutages } from './outage.js'
 import * as view from './view.js'
+
+const BACKEND_TIMEOUT_MS = 20_000 // longer than the backend waits for the nodes
 
 const wanted = new URLSearchParams(location.search).get('stream') ?? ''
 const stream = STREAMS.has(wanted) ? wanted : [...STREAMS.keys()][0]
@@ -13,6 +16,7 @@ const { token, endpoints, now: serverTime } = await view.signIn((name) => callBa
 const clockError = Date.now() - serverTime
 const now = () => Date.now() - clockError
 const tally = connect(endpoints, { token })
+const user = /** @type {string} */ (tally.user)
 const numbersArrived = detectOutages((options) => tally.query([{ group: stream }], options), view.showOutage)
 
 // A click shows at once, and the last one wins, also while the browser is offline. The rule makes a vote
@@ -31,7 +35,6 @@ const drawChart = () => view.showMinutes(Array.from({ length: 60 }, (_, i) => ch
 // This live query has the other numbers of the page. Only two parts are personal, so a node reads the rest
 // once for all viewers. It includes the next 20 minutes of the chart, and is replaced before they end.
 function follow() {
-  const user = /** @type {string} */ (tally.user)
   return tally.live([
     { group: stream },
     { group: stream, contributors: 'gifts', limit: 5 },
@@ -43,13 +46,14 @@ function follow() {
   ], (results, changed) => {
     const [all, givers, myRank, wallet, busiest, , ...minutes] = results
     numbersArrived()
-    if (all.counters && !('likes' in all.counters)) return view.showEnd()
+    // When the counters have expired, "open" is missing too, and the rules refuse the user's presence.
+    if (all.counters && !('likes' in all.counters)) return view.showExpired()
     for (const { error } of changed.map((i) => results[i])) if (error) view.showError(error, 'Some numbers are not available right now.')
     if (!all.error) view.showCounters(all.counters)
     if (!wallet.error) view.showWallet(wallet.counters.coins)
     if (!givers.error) view.showGivers(givers, myRank.entries?.[0])
     if (!busiest.error) view.showBusiest(busiest, stream)
-    chart = new Map(minutes.map(({ group, counters }) => [group, Number(counters?.likes ?? 0)]))
+    chart = new Map(minutes.map((/** @type {any} */ { group, counters }) => [group, Number(counters?.likes ?? 0)]))
     drawChart()
   }, { failed: (error) => view.showError(error, 'The numbers have stopped. Please reload the page.') })
 }
@@ -61,21 +65,16 @@ setInterval(() => {
   ;[stop, begun] = [follow(), now()]
 }, 5000)
 
-// Gifts cost money, so only the backend may book them. Each tap has an ID, which makes a second attempt safe.
-view.onGift((gift) => {
-  const order = { token, id: crypto.randomUUID(), stream, gift }
-  return callBackend('gifts', order).catch((error) => {
-    if (error instanceof view.InputError) throw error
-    return callBackend('gifts', order)
-  })
-})
+// Gifts cost money, so only the backend may book them.
+const give = deliverGifts({ user, now, send: (order) => callBackend('gifts', { ...order, token }), waiting: view.showWaitingGifts, failed: view.showFailedGift })
+view.onGift((gift) => give(stream, gift))
 
 /**
  * @param {string} path
  * @param {object} body
  */
 async function callBackend(path, body) {
-  const reply = await fetch(path, { method: 'POST', body: JSON.stringify(body) })
+  const reply = await fetch(path, { method: 'POST', body: JSON.stringify(body), signal: AbortSignal.timeout(BACKEND_TIMEOUT_MS) })
   // With 400, the backend tells the visitor what to correct.
   if (!reply.ok) throw new (reply.status === 400 ? view.InputError : Error)(await reply.text())
   return reply.json()

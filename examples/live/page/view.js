@@ -8,7 +8,7 @@ import { ANSWERS, GIFTS, STREAMS } from './catalog.js'
  * @typedef {import('../../../sdk/js/types/index.d.ts').ShownContribution} ShownContribution
  */
 
-const PROBLEM_MS = 6000
+const PROBLEM_MS = 10_000
 const HEARTS_MAX = 12
 
 /** The only error whose text is written for visitors. That of others is for the developer. */
@@ -49,7 +49,8 @@ let user = ''
 let problemTimer = 0
 /** @type {number | undefined} */
 let likes
-let ended = false
+/** @type {boolean | undefined} whether the stream takes likes, votes and gifts; undefined until its counters have arrived */
+let open
 /** @type {Map<string, ShownContribution>} by answer */
 const votes = new Map()
 /** @type {string | undefined} */
@@ -111,11 +112,26 @@ export function showError(error, text) {
   showProblem(explain(error, text))
 }
 
-export function showEnd() {
-  ended = true
-  $('#ended').textContent = 'This stream has ended.'
-  $('.badges').replaceChildren()
-  for (const button of document.querySelectorAll('main button')) button.setAttribute('disabled', '')
+/** @param {boolean} isOpen */
+function showOpen(isOpen) {
+  if (open === isOpen) return
+  open = isOpen
+  $('#ended').textContent = open ? '' : 'This stream has ended.'
+  $('main').classList.toggle('ended', !open)
+  enableButtons()
+}
+
+/** Shows an ended stream without numbers, because its counters are gone, and 0 would be wrong. */
+export function showExpired() {
+  showOpen(false)
+  $('main').classList.add('expired')
+}
+
+/** A like or a vote also needs the user's earlier one to be known. */
+function enableButtons() {
+  $('#like').toggleAttribute('disabled', !open || !lastLike)
+  for (const [key, button] of answers) button.toggleAttribute('disabled', !open || votes.get(key)?.counter === undefined)
+  for (const button of gifts.values()) button.toggleAttribute('disabled', !open)
 }
 
 /**
@@ -131,7 +147,8 @@ function explain(error, text) {
 
 /** @param {Record<string, number | bigint>} counters */
 export function showCounters(counters) {
-  if (ended) return
+  showOpen(counters.open > 0)
+  $('main').classList.remove('expired')
   $('#viewers').textContent = format(counters.viewers)
   $('#coins').textContent = format(counters.gifts)
   if (likes !== undefined && counters.likes > likes && $('#hearts').children.length < HEARTS_MAX) {
@@ -162,21 +179,21 @@ export function showVote(answer, vote) {
   const pending = [...votes.keys()].filter((key) => votes.get(key)?.pending)
   const chosen = pending.find((key) => key === lastVote) ?? pending[0]
   for (const [key, button] of answers) {
-    const { counter, value = 0 } = votes.get(key) ?? {}
-    button.toggleAttribute('disabled', ended || counter === undefined)
+    const { value = 0 } = votes.get(key) ?? {}
     button.ariaPressed = String(chosen ? key === chosen : value > 0)
     button.ariaBusy = key === chosen ? 'true' : null
   }
+  enableButtons()
 }
 
 /** @param {ShownContribution} like */
 export function showLike(like) {
-  if (ended || like.counter === undefined) return
-  $('#like').removeAttribute('disabled')
+  if (like.counter === undefined) return
   $('#like').ariaPressed = String(like.value > 0)
   $('#likes').textContent = format(like.counter)
   reportTakenBack(lastLike, like)
   lastLike = like
+  enableButtons()
 }
 
 /**
@@ -186,7 +203,9 @@ export function showLike(like) {
  * @param {ShownContribution} now
  */
 function reportTakenBack(before, { pending, error }) {
-  if (before?.pending && !pending && error) showError(error, 'Your like or vote was not saved, and has been taken back. Please try again.')
+  if (!before?.pending || pending || !error) return
+  const ended = error.reason === 'group_closed'
+  showBriefly(error, ended ? 'The stream has ended, so your like or vote was not counted.' : 'Your like or vote was not saved, and has been taken back. Please try again.')
 }
 
 /** @param {number | bigint} [coins] */
@@ -261,23 +280,27 @@ export function onVote(answer, vote) {
   })
 }
 
-/** @param {(gift: string) => Promise<unknown>} send runs for every tap, even while earlier ones are under way */
-export function onGift(send) {
-  for (const [name, button] of gifts) {
-    let underWay = 0
-    button.removeAttribute('disabled')
-    button.onclick = async () => {
-      underWay++
-      button.ariaBusy = 'true'
-      await send(name).catch(showFailedGift)
-      underWay--
-      if (underWay === 0) button.ariaBusy = null
-    }
-  }
+/** @param {(gift: string) => void} give runs for every tap, even while earlier ones are under way */
+export function onGift(give) {
+  for (const [name, button] of gifts) button.onclick = () => give(name)
+}
+
+/** @param {string[]} waiting the name of each gift that the backend has not answered yet */
+export function showWaitingGifts(waiting) {
+  for (const [name, button] of gifts) button.ariaBusy = waiting.includes(name) ? 'true' : null
+  $('#sending').textContent = waiting.length === 0 ? '' : `Sending ${waiting.length} ${waiting.length === 1 ? 'gift' : 'gifts'}`
 }
 
 /** @param {unknown} error */
-function showFailedGift(error) {
-  showError(error, 'Your gift may not have been sent. Check your coins before you send it again.')
+export function showFailedGift(error) {
+  showBriefly(error, 'Your gift may not have been sent. Check your coins before you send it again.')
+}
+
+/**
+ * @param {unknown} error
+ * @param {string} text
+ */
+function showBriefly(error, text) {
+  showError(error, text)
   problemTimer = window.setTimeout(() => showProblem(''), PROBLEM_MS)
 }

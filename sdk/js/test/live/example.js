@@ -34,6 +34,11 @@ export async function startExample(name, ...options) {
       child.stdin.write('\n')
       return printed(/The leader n\d was killed/)
     },
+    /** @param {'end' | 'open'} command of the live example */
+    type(command) {
+      child.stdin.write(`${command}\n`)
+      return printed(/^The streams/)
+    },
     stop() {
       child.kill('SIGINT')
       return ended

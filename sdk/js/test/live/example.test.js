@@ -44,7 +44,17 @@ function read() {
     wallet: texts('#wallet'),
     outage: texts('#outage'),
     problem: texts('#problem'),
+    sending: texts('#sending'),
+    ended: texts('#ended'),
   }
+}
+
+/** Runs in a page, and returns where each button is, and whether a tap there hits it. */
+function placesOfButtons() {
+  return [...document.querySelectorAll('main button')].map((button) => {
+    const { x, y, width, height } = button.getBoundingClientRect()
+    return { x, y, hit: button.contains(document.elementFromPoint(x + width / 2, y + height / 2)) }
+  })
 }
 
 /**
@@ -92,7 +102,7 @@ test('the live stream counts each of three users once, while the leader is kille
   /** Clicks a button, and waits until its call has ended. */
   const click = async (/** @type {import('playwright-core').Page} */ page, /** @type {string} */ name) => {
     await page.getByRole('button', { name }).click()
-    await page.locator('[aria-busy]').waitFor({ state: 'detached' })
+    await page.locator('[aria-busy]').first().waitFor({ state: 'detached' })
   }
   await shows(pages, { viewers: '3', likes: '0', rank: 'Send a gift to get a rank' })
 
@@ -101,10 +111,6 @@ test('the live stream counts each of three users once, while the leader is kille
   }))
   await shows(pages, { likes: '3', hour: '3 in the last hour', poll: '3 votes 100% 0% 0%', pressed: 'The lake ♥' })
   assert.ok(reads.every(({ size }) => size === 1), 'all live numbers share one query')
-
-  // Visitors never see the text of an error.
-  await ann.route('**/gifts', (route) => route.fulfill({ status: 503, body: 'start the nodes' }), { times: 2 })
-  await Promise.all([click(ann, 'Crown'), ann.getByText('Your gift may not have been sent. Check your coins before you send it again.', { exact: true }).waitFor()])
 
   await example.killLeader()
   await Promise.all([click(ann, 'Like'), click(bob, 'The summit').then(() => click(bob, 'Crown')), click(zoe, 'Gem')])
@@ -146,12 +152,14 @@ test('the live stream counts each of three users once, while the leader is kille
   await shows([zoe], { likes: '1', pressed: ' ♥' })
   await click(zoe, 'Like')
   await shows([zoe], { outage: 'The numbers are not available right now. The page keeps trying.' })
+  const duringOutage = await zoe.evaluate(placesOfButtons)
   await zoe.unrouteAll()
   await zoe.evaluate(() => dispatchEvent(new Event('quorum')))
 
   // Zoë leaves the first stream when the ttl of her presence is over.
   await shows(pages, { busiest: 'Sunset over the ridge 2 Counting stars 1' })
   await shows([zoe], { viewers: '1', likes: '0', pressed: '', outage: '' })
+  assert.deepEqual(duringOutage, await zoe.evaluate(placesOfButtons), 'the notice has moved or covered a button')
 
   // Neither the nodes nor the backend let a user make up numbers.
   const post = (/** @type {string} */ path, /** @type {unknown} */ body) => fetch(example.url + path, { method: 'POST', body: JSON.stringify(body) })
@@ -190,22 +198,37 @@ test('the live stream counts each of three users once, while the leader is kille
   const tap = (/** @type {string} */ name) => page.getByRole('button', { name }).click()
   const goOffline = () => page.route('**/v1/**', (route) => route.abort())
 
-  await t.test('the last of three votes counts, and so does each gift during a stall', async () => {
+  await t.test('the last of three votes counts', async () => {
     await goOffline()
     for (const answer of ['The lake', 'The forest', 'The lake']) await tap(answer)
     await shows([page], { pressed: 'The lake' })
     await page.unrouteAll()
     await page.locator('[aria-busy]').waitFor({ state: 'detached' })
     await shows([page], { pressed: 'The lake', poll: '1 vote 100% 0% 0%', problem: '' })
+  })
 
-    /** @type {import('playwright-core').Route[]} */
-    const stalled = []
-    await page.route('**/gifts', (route) => void stalled.push(route))
+  await t.test('three gifts during a stall count once each after a reload', async () => {
+    // The backend books the first gift, but its response never arrives.
+    await page.route('**/gifts', (route) => void route.fetch())
     for (let i = 0; i < 3; i++) await tap('Star')
-    await until(() => stalled.length === 3)
-    await Promise.all(stalled.map((route) => route.continue()))
+    await shows([page], { sending: 'Sending 3 gifts', wallet: '290 coins left' })
+    await page.reload()
+    await shows([page], { sending: 'Sending 3 gifts', wallet: '290 coins left' })
+    await page.unrouteAll({ behavior: 'ignoreErrors' })
+    await page.reload()
+    await shows([page], { sending: '', wallet: '270 coins left', problem: '' })
+    assert.deepEqual(await page.evaluate("Object.keys(localStorage).filter((name) => name.startsWith('gift'))"), [])
+  })
+
+  await t.test('a gift is given up with a notice after ten minutes', async () => {
+    // Visitors never see the text of an error.
+    await page.route('**/gifts', (route) => route.fulfill({ status: 503, body: 'start the nodes' }))
+    await Promise.all([tap('Gem'), page.waitForResponse('**/gifts')])
+    await page.evaluate('{ const { now } = Date; Date.now = () => now() + 10 * 60_000 }')
+    await shows([page], { sending: '', problem: 'Your gift may not have been sent. Check your coins before you send it again.' })
     await page.unrouteAll()
-    await shows([page], { wallet: '270 coins left' })
+    await page.reload()
+    await shows([page], { sending: '', wallet: '270 coins left', pressed: 'The lake' })
   })
 
   await t.test('a like and a vote that are too old to be sent are taken back', async () => {
@@ -220,18 +243,39 @@ test('the live stream counts each of three users once, while the leader is kille
     await shows([page], { likes: '0', pressed: 'The lake', problem: 'Your like or vote was not saved, and has been taken back. Please try again.' })
   })
 
-  await t.test('a stream stays ended after a late gift', async () => {
+  const results = { likes: '1', poll: '1 vote 100% 0% 0%', pressed: 'The lake ♥', givers: '230 1 Dee 230', wallet: '70 coins left' }
+  const ended = 'This stream has ended.'
+
+  await t.test('an ended stream keeps its results, takes back late clicks, and can reopen', async () => {
+    await tap('Like')
+    // The stream ends after the backend has booked this gift. The second attempt must not deny it.
+    await page.route('**/gifts', (route) => route.fetch().then(() => example.type('end')).then(() => route.abort()), { times: 1 })
+    await page.locator('#hour', { hasText: /^1 in/ }).waitFor() // the cluster has the like
+    await click(page, 'Crown')
+    await shows([page], { ...results, ended, problem: '' })
+    await page.reload()
+    await shows([page], { ...results, ended })
+    assert.equal(await page.locator('main button:enabled, .live:visible').count(), 0)
+
+    // These clicks are on their way when the stream ends.
+    for (const [name, url, what] of [['Like', '**/v1/batch*', 'like or vote was not counted'], ['The forest', '**/v1/batch*', 'like or vote was not counted'], ['Star', '**/gifts', 'gift was not sent']]) {
+      await example.type('open')
+      await shows([page], { ...results, ended: '' })
+      await page.route(url, (route) => example.type('end').then(() => route.continue()), { times: 1 })
+      await tap(name)
+      await shows([page], { ...results, ended, problem: `The stream has ended, so your ${what}.` })
+    }
+  })
+
+  await t.test('a stream whose counters have expired shows no numbers', async () => {
     const admin = connect(example.endpoints, { token: example.adminToken })
     t.after(() => admin.destroy())
-    await page.route('**/gifts', async (route) => {
-      await admin.batch(['likes', 'Star'].map((key) => ({ op: 'delete', group: 'live:fjord', key })))
-      await route.continue()
-    })
-    await click(page, 'Star')
-    await page.locator('#ended').getByText('This stream has ended.').waitFor()
-    await page.clock.fastForward(10_000)
-    await shows([page], { problem: '' })
-    assert.ok(await page.locator('#ended').isVisible())
-    assert.equal(await page.locator('main button:enabled, .live').count(), 0)
+    await admin.deleteGroupCounters({ groupID: 'live:fjord', keyList: Object.keys(await admin.get('live:fjord')) })
+    for (const load of [() => {}, () => page.reload()]) {
+      await load()
+      await page.locator('.expired').waitFor()
+      assert.match(await page.locator('main').innerText(), /^This stream has ended\.\s+A slow boat through the fjord$/)
+    }
+    assert.deepEqual(await admin.get('live:fjord'), {})
   })
 })
