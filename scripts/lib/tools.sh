@@ -24,7 +24,7 @@ have() { # $1: tool
     redis-8.8) redis-server --version | grep -F ' v=8.8.' ;;
     django) django-admin --version | grep -vE '^[1-3]\.' ;;
     oldest-python | newest-python) "$1" -c 'import httpretty, OpenSSL, eventlet, gevent' ;;
-    oldest-asyncio-python) "$1" -c 'import aiohttp, urllib3' ;;
+    oldest-asyncio-python) "$1" -c 'import aiohttp, urllib3; assert aiohttp.__version__.startswith("3.10.")' ;;
     asyncio-python) "$1" -c 'import aiohttp, django, fastapi, flit_core, hiredis, pip, redis, urllib3, uvicorn' ;;
     podman) command -v podman && command -v runc && command -v iptables && [ -e /usr/lib/podman/aardvark-dns ] ;;
     debian-system) [ -e "$debian_system/usr/sbin/sshd" ] ;;
@@ -81,7 +81,7 @@ conda_package() { # $1: tool
     mypy) echo mypy mypy=2.3 ;;
     newest-node) echo node:newest-node nodejs=26 ;;
     newest-python) echo python3:newest-python python=3.14 urllib3=2 django=6.0 flit-core pip httpretty pyopenssl=26 eventlet gevent ;;
-    oldest-asyncio-python) echo python3:oldest-asyncio-python python=3.10 urllib3=1.26 aiohttp=3.9 ;;
+    oldest-asyncio-python) echo python3:oldest-asyncio-python python=3.10 urllib3=1.26 aiohttp=3.10 ;;
     oldest-python) echo python3:oldest-python python=3.10 urllib3=1.26 httpretty pyopenssl=26 eventlet gevent ;;
     redis-8.8) echo redis-server redis-server=8.8 ;;
     ruff) echo ruff ruff=0.16 ;;

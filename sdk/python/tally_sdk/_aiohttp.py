@@ -50,8 +50,9 @@ class Connections:
         return interpret(node.url, path, response.status, response.headers, data)
 
     async def close(self) -> None:
-        if self._session:
-            await self._session.close()
+        session, self._session = self._session, None
+        if session:
+            await session.close()
 
 
 def new_session() -> aiohttp.ClientSession:

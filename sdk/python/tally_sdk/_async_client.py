@@ -28,7 +28,8 @@ class AsyncClient:
 
     It needs the extra tally-sdk[asyncio], and belongs to the event loop of its first call. Concurrent
     calls share requests. A write goes on if its caller is cancelled, and writes that name the same
-    hold are sent in the order of their calls. An async with statement closes the client at its end.
+    hold are sent in the order of their calls. Every write is applied, or raises an exception, or is
+    logged with its idempotency key. An async with statement closes the client at its end.
     """
 
     def __init__(
@@ -44,7 +45,7 @@ class AsyncClient:
         except ModuleNotFoundError as error:
             raise ImportError("AsyncClient needs aiohttp; install tally-sdk[asyncio], or run pip install aiohttp") from error
         self._api = API(endpoints, token, ca_file, timeout)
-        self._dispatcher = Dispatcher(self._api.cluster, Connections(self._api.trust))
+        self._dispatcher = Dispatcher(self._api, Connections(self._api.trust))
 
     async def __aenter__(self) -> "Self":
         return self
@@ -140,7 +141,8 @@ class AsyncClient:
                 yield event
 
     async def close(self) -> None:
-        """Ends all watches, waits for the other calls, including cancelled writes, and closes the connections."""
-        closing = self._dispatcher.close()  # raises in another event loop, and then the client stays open
-        self._api.closed = True
-        await closing
+        """Ends all watches, waits for the other calls, including cancelled writes, and closes the connections.
+
+        Before that, it gives tasks that have been cancelled up to a second for the writes in their finally blocks.
+        """
+        await self._dispatcher.close()

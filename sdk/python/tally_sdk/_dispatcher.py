@@ -5,18 +5,21 @@ interrupt a write, and a call needs no task or timer of its own unless it fails.
 """
 
 import asyncio
+import contextlib
 import contextvars
 import dataclasses
 import functools
 import os
+import weakref
 from collections import deque
-from collections.abc import Awaitable, Collection, Iterable
-from typing import TYPE_CHECKING
+from collections.abc import AsyncGenerator, Awaitable, Collection, Iterable
+from typing import TYPE_CHECKING, Any
 
-from . import _clock, _sharing
+from . import _clock, _lifetime, _sharing
+from ._accepted import AcceptedWrites
+from ._api import API
 from ._attempt import Attempt
-from ._call import Call, log
-from ._cluster import Cluster
+from ._call import Call
 from ._encode import MAPPINGS
 from ._errors import JSON
 from ._node import Node
@@ -72,12 +75,16 @@ def named_holds(operations: Iterable[object]) -> set[Hold]:
 
 
 class Dispatcher:
-    def __init__(self, cluster: Cluster, connections: "Connections") -> None:
-        self._cluster = cluster
+    def __init__(self, api: API, connections: "Connections") -> None:
+        self._api = api
+        self._cluster = api.cluster
         self._connections = connections
         self._loop: asyncio.AbstractEventLoop | None = None
         self._pid = 0  # of the process that runs the loop
-        self._closing: asyncio.Task[None] | None = None  # the event loop keeps only a weak reference
+        self._loop_end: AsyncGenerator[None, None] | None = None  # the event loop keeps only a weak reference
+        self._closing: asyncio.Task[None] | None = None  # likewise
+        self._loop_ending = False
+        self._accepted = AcceptedWrites()
         self._jobs: set[Job] = set()
         self._idle = asyncio.Event()  # set whenever the last job ends
         self._lanes: dict[Party, Lane] = {}
@@ -88,6 +95,10 @@ class Dispatcher:
     async def run(self, call: Call, form: Form, holds: Collection[Hold] = ()) -> JSON:
         """Returns the response to a call. It is sent only after all earlier writes of its holds have ended."""
         job = Job(call, form, holds, self._own_loop().create_future())
+        if self._loop_end is None:
+            await self._prepare_for_the_end()
+        if call.key:
+            self._accepted.add(call)
         self._jobs.add(job)
         for hold in holds:
             if hold in self._last_write:
@@ -102,20 +113,56 @@ class Dispatcher:
             if not call.key:
                 self._stop(job)
             elif job.future.done() and not job.future.cancelled() and job.future.exception():
-                log_abandoned(job, job.future.exception())  # it has failed just before the cancellation
+                self._accepted.log_failure(call, job.future.exception())  # it has failed just before the cancellation
+            raise
+        except Exception:
+            self._accepted.discard(call)
             raise
 
     def close(self) -> Awaitable[None]:
-        """Ends the polls of watches with Stopped, and waits for all other calls. It goes on if its caller is cancelled."""
-        self._closing = self._own_loop().create_task(self._close())
+        """Does the work of AsyncClient.close. It goes on if its caller is cancelled."""
+        loop = self._own_loop()
+        self._closing = loop.create_task(self._close(_lifetime.cancelled_tasks() - self._requests))
         return asyncio.shield(self._closing)
 
-    async def _close(self) -> None:
+    async def _close(self, cancelled: "set[asyncio.Task[Any]]") -> None:
+        if cancelled and not self._api.closed:  # their finally blocks may still write
+            await asyncio.wait(cancelled, timeout=_lifetime.CLEANUP_TIME)
+        self._api.closed = True
+        await self._finish_calls()
+        await self._disconnect()
+        if self._loop_end and not self._loop_ending:
+            await self._loop_end.aclose()
+
+    async def _prepare_for_the_end(self) -> None:
+        """Covers the ways in which a program can end without having waited for close. It does not suspend."""
+        _lifetime.keep_in_children(self)
+        weakref.finalize(self, self._accepted.log_rest, self._pid)  # for a loop that just stops; it also runs at exit
+        self._loop_end = _lifetime.at_loop_end(self._finish_with_loop)
+        await anext(self._loop_end)
+
+    async def _finish_with_loop(self) -> None:
+        self._loop_ending = True
+        if self._pid != os.getpid():
+            return
+        if self._jobs:
+            # A KeyboardInterrupt in one of our callbacks can leave a job that never ends.
+            time_left = max(job.call.deadline for job in self._jobs) - _clock.now() + self._cluster.attempt_timeout
+            with contextlib.suppress(asyncio.TimeoutError):
+                await asyncio.wait_for(self._finish_calls(), time_left)
+        if self._jobs:
+            self._accepted.log_rest(self._pid)
+        await self._disconnect()
+
+    async def _finish_calls(self) -> None:
+        """Ends the polls of watches with Stopped, and waits for all other calls."""
         for job in [job for job in self._jobs if job.form is POLLS]:
             self._stop(job)
         while self._jobs:
             self._idle.clear()
             await self._idle.wait()
+
+    async def _disconnect(self) -> None:
         for request in self._requests:  # only those of cancelled reads are left
             request.cancel()
         if self._requests:
@@ -247,6 +294,7 @@ class Dispatcher:
 
     def _conclude(self, job: Job, node: Node, outcome: JSON | Attempt | None) -> None:
         if isinstance(outcome, dict):
+            self._accepted.discard(job.call)
             self._end(job)
             if not job.future.done():
                 job.future.set_result(outcome)
@@ -279,8 +327,8 @@ class Dispatcher:
         self._end(job)
         if not job.future.done():
             job.future.set_exception(error)
-        elif job.call.key:
-            log_abandoned(job, error)
+        else:
+            self._accepted.log_failure(job.call, error)
 
     def _end(self, job: Job) -> None:
         self._jobs.discard(job)
@@ -293,8 +341,3 @@ class Dispatcher:
                 self._resume(successor, 0)
         if not self._jobs:
             self._idle.set()
-
-
-def log_abandoned(job: Job, error: BaseException | None) -> None:
-    body = (job.call.body or b"").decode()
-    log.warning("a write has failed after its caller was cancelled: %s; the write was %.4000s", error, body)

@@ -38,6 +38,8 @@ class Trust:
             return loaded.context
 
     def _load(self, context: ssl.SSLContext) -> ssl.SSLContext:
+        if hasattr(context, "verify_flags"):  # pyOpenSSL's has none
+            context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # trusts an intermediate CA, as the tally command does
         if self._ca_file:
             context.load_verify_locations(self._ca_file)
         elif hasattr(context, "load_default_certs"):

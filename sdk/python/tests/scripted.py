@@ -18,7 +18,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from unittest import mock
 
-from tally_sdk import Client, OutcomeUnknown, Refused
+from tally_sdk import Client, EndpointError, OutcomeUnknown, Refused
 
 # How long a test waits for something that should happen at once, in seconds.
 PATIENCE = 30
@@ -155,15 +155,25 @@ class CertificateTest(ScriptedTest):
         self.directory = Path(tempfile.mkdtemp())
         self.addCleanup(shutil.rmtree, self.directory)
 
-    def certificate(self, name: str) -> ssl.SSLContext:
-        """Writes a self-signed certificate to the file name, and returns a server's context for it."""
-        certificate, key = self.directory / name, self.directory / "key"
-        command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=node"
+    def certificate(self, name: str, issuer: str = "") -> ssl.SSLContext:
+        """Writes a certificate to the file name, and returns a server's context for it. By default, it is self-signed."""
+        certificate, key = self.directory / name, self.directory / f"{name}.key"
+        command = f"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN={name}"
         command += " -addext subjectAltName=IP:127.0.0.1 -addext keyUsage=digitalSignature,keyCertSign"
-        subprocess.run([*command.split(), "-keyout", key, "-out", certificate], check=True, capture_output=True)
+        signer = ["-CA", self.directory / issuer, "-CAkey", self.directory / f"{issuer}.key"] if issuer else []
+        subprocess.run([*command.split(), *signer, "-keyout", key, "-out", certificate], check=True, capture_output=True)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(certificate, key)
         return context
+
+    def assert_intermediate_ca_is_trusted(self) -> None:
+        self.certificate("root")
+        self.certificate("team", issuer="root")
+        self.certificate("other", issuer="root")
+        node = self.node(SUCCESS, tls=self.certificate("node", issuer="team"))
+        self.assertEqual(outcome(self.client(node, ca_file=self.directory / "team")), 1)
+        other = self.client(node, ca_file=self.directory / "other")
+        self.assertRaisesRegex(EndpointError, "certificate verify failed", outcome, other)
 
 
 class ClientTest(ScriptedTest):

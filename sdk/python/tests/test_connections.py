@@ -174,6 +174,9 @@ class Certificates(TLSTest):
                 with mock.patch.dict(os.environ, environment), mock.patch("os.getpid", return_value=pid):
                     self.assertEqual((burst(client), self.loads.call_count), ([1] * THREADS, loads))
 
+    def test_an_intermediate_ca_is_trusted(self) -> None:
+        self.assert_intermediate_ca_is_trusted()
+
     def test_a_new_connection_uses_a_replaced_ca_file(self) -> None:
         step = SUCCESS.with_header("Connection", "close")
         old, new = (self.node(step, tls=self.certificate(name)) for name in ("ca", "next"))

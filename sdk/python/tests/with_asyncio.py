@@ -2,10 +2,16 @@
 
 import asyncio
 import contextvars
+import gc
 import importlib.util
 import inspect
 import json
 import logging
+import re
+import socket
+import subprocess
+import sys
+import textwrap
 import threading
 import unittest
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -152,6 +158,17 @@ class Connections(ThroughAsyncClient, CertificateTest):
             other_name = self.client(node.url.replace("127.0.0.1", "localhost"), ca_file=ca)
             for client in (self.client(node, ca_file=self.directory / "other"), other_name):
                 self.assertRaisesRegex(EndpointError, "certificate verify failed", outcome, client)
+
+    def test_an_intermediate_ca_is_trusted(self) -> None:
+        self.assert_intermediate_ca_is_trusted()
+
+    def test_a_later_address_is_used_in_the_same_attempt(self) -> None:
+        node = self.node(SUCCESS)
+        ports = self.silent_port(), node.server_port
+        addresses = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", port)) for port in ports]
+        self.patch("socket.getaddrinfo", lambda *_, **__: addresses)
+        with self.assertNoLogs("tally_sdk", "INFO"):
+            self.assertEqual(outcome(self.client(f"http://localhost:{node.server_port}")), 1)
 
     def test_a_replaced_ca_file_is_used(self) -> None:
         self.certificate("ca")
@@ -439,12 +456,13 @@ class Cancellation(AsyncTest):
 
     async def test_a_cancelled_write_that_fails_is_logged(self) -> None:
         for step, code in [(OUT_OF_BOUNDS, "out_of_bounds"), (LOST, "outcome_unknown")]:
-            client = self.client(self.node(step))
+            node = self.node(step)
+            client = self.client(node)
             with self.assertLogs("tally_sdk", "WARNING") as logs:
                 await self.cancel(client.increase("wallet", "k"))
                 await client.close()
             (line,) = logs.output
-            self.assertRegex(line, f"cancelled: {code}.*wallet")
+            self.assertRegex(line, f"cancelled: {code}.*its idempotency key is {keys(node.requests[0])[0]}.*wallet")
 
     async def test_a_failure_just_before_the_cancellation_is_logged(self) -> None:
         fail = Dispatcher._fail
@@ -554,3 +572,184 @@ class Cancellation(AsyncTest):
             await asyncio.wait([task, *client._dispatcher._requests], timeout=PATIENCE)
             self.assertEqual((seen, task.done(), task.cancelled()), ([1], True, by_cancelling))
             self.assertEqual(client._dispatcher._requests, set())
+
+
+class Closing(AsyncTest):
+    async def running(self, cleanup: Callable[[], Awaitable[object]]) -> "asyncio.Task[None]":
+        """Returns a task that runs until it is cancelled, and then awaits cleanup."""
+
+        async def work() -> None:
+            try:
+                await asyncio.Event().wait()
+            finally:
+                await cleanup()
+
+        task = asyncio.ensure_future(work())
+        await asyncio.sleep(0)
+        return task
+
+    async def test_a_task_that_was_just_cancelled_can_still_write(self) -> None:
+        self.patch("tally_sdk._lifetime.CLEANUP_TIME", PATIENCE)
+        node = self.node(SUCCESS)
+        client = self.client(node)
+
+        async def settle() -> None:
+            await client.increase("g", "k")
+            await client.increase("g", "k")
+
+        task = await self.running(settle)
+        task.cancel()
+        await client.close()
+        self.assertEqual((task.cancelled(), len(node.requests)), (True, 2))
+        with self.assertRaisesRegex(RuntimeError, "closed"):
+            await client.increase("g", "k")
+
+    async def test_the_wait_for_a_cancelled_task_is_limited(self) -> None:
+        self.patch("tally_sdk._lifetime.CLEANUP_TIME", 0.01)
+        client, closed = self.client(self.node(SUCCESS)), asyncio.Event()
+
+        async def settle_late() -> None:
+            await closed.wait()
+            await client.increase("g", "k")
+
+        task = await self.running(settle_late)
+        task.cancel()
+        await client.close()
+        closed.set()
+        with self.assertRaisesRegex(RuntimeError, "closed"):
+            await task
+
+    @unittest.skipIf(sys.version_info < (3, 11), "Python 3.10 does not tell which tasks are cancelled")
+    async def test_other_tasks_do_not_delay_close(self) -> None:
+        self.patch("tally_sdk._lifetime.CLEANUP_TIME", 3600)
+        task = await self.running(mock.AsyncMock())
+        await asyncio.wait_for(self.client(self.node(SUCCESS)).close(), PATIENCE)
+        self.assertFalse(task.done())
+
+    async def test_a_child_that_drops_the_client_leaves_its_connections_alone(self) -> None:
+        node = self.node(SUCCESS)
+        clients = [AsyncClient(node.url)]
+        await clients[0].increase("g", "k")
+        for _ in range(2):  # until then, callbacks of the event loop keep the client alive
+            await asyncio.sleep(0)
+        loop = asyncio.get_running_loop()
+
+        def drop() -> None:
+            loop.set_exception_handler(lambda *_: None)  # ours would keep aiohttp's session alive
+            clients.clear()
+            gc.collect()
+
+        in_child(drop)
+        async with clients[0] as client:
+            await client.increase("g", "k")
+        self.assertEqual((len(node.requests), len(node.connections)), (2, 1))
+
+
+class Endings(ScriptedTest):
+    """Each program ends without having waited for its write. It runs in a process of its own."""
+
+    PRELUDE = """
+        import asyncio, gc, os, sys
+        from tally_sdk import AsyncClient
+        tally = AsyncClient(sys.argv[1])
+
+        async def begin(work):
+            task = asyncio.ensure_future(work)
+            await asyncio.sleep(0)
+            return task
+
+        async def abandon():
+            (await begin(tally.increase("wallet", "k", idempotency_key="order-1"))).cancel()
+    """
+
+    def stderr(self, node: Any, program: str) -> str:
+        source = textwrap.dedent(self.PRELUDE) + textwrap.dedent(program)
+        command = [sys.executable, "-W", "ignore:This process", "-c", source, node.url]
+        result = subprocess.run(command, capture_output=True, text=True, timeout=2 * PATIENCE, check=False)
+        self.assertEqual(result.returncode, 0, result.stderr)
+        return result.stderr
+
+    def assert_applied(self, program: str) -> None:
+        node = self.node(LOST, NO_LEADER.with_header("Retry-After", "0"), SUCCESS)
+        self.assertEqual(self.stderr(node, program), "")
+        self.assertEqual((len(node.requests), len(set(header(node, "Idempotency-Key")))), (3, 1))
+
+    def assert_logged(self, step: object, event: str, program: str) -> None:
+        lines = re.findall(".*its idempotency key is.*", self.stderr(self.node(step), program))
+        self.assertEqual(len(lines), 1, lines)
+        self.assertRegex(lines[0], f"{event}.*its idempotency key is order-1, and the write was .*wallet")
+
+    def test_without_close(self) -> None:
+        self.assert_applied("asyncio.run(abandon())")
+
+    def test_a_task_that_the_end_of_the_loop_cancels(self) -> None:
+        self.assert_applied('asyncio.run(begin(tally.increase("g", "k")))')
+
+    def test_a_write_that_begins_when_the_loop_cancels_its_task(self) -> None:
+        self.assert_applied("""
+            async def work():
+                try:
+                    await asyncio.Event().wait()
+                finally:
+                    await abandon()
+            asyncio.run(begin(work()))
+        """)
+
+    def test_a_cancelled_close(self) -> None:
+        self.assert_applied("""
+            async def main():
+                await abandon()
+                (await begin(tally.close())).cancel()
+            asyncio.run(main())
+        """)
+
+    def test_a_generator_that_closes_the_client_when_the_loop_ends(self) -> None:
+        self.assert_applied("""
+            async def resource():
+                async with tally:
+                    await abandon()
+                    yield
+            async def main():
+                global generator
+                await anext(generator := resource())
+            asyncio.run(main())
+        """)
+
+    def test_a_failure_while_the_loop_ends(self) -> None:
+        self.assert_logged(OUT_OF_BOUNDS, "out_of_bounds", "asyncio.run(abandon())")
+
+    def test_a_loop_that_stops(self) -> None:
+        self.assert_logged(HANG, "the event loop has ended", "asyncio.new_event_loop().run_until_complete(abandon())")
+
+    def test_a_client_that_is_dropped_with_its_closed_loop(self) -> None:
+        self.assert_logged(HANG, "the event loop has ended", """
+            loop = asyncio.new_event_loop()
+            loop.run_until_complete(abandon())
+            loop.close()
+            del tally, loop
+            gc.collect()
+            os._exit(0)
+        """)
+
+    def test_a_write_that_an_interrupt_has_left_behind(self) -> None:
+        self.assert_logged(SUCCESS, "the event loop has ended", """
+            tally = AsyncClient(sys.argv[1], timeout=0.05)
+            tally._dispatcher._enqueue = lambda job: None
+            asyncio.run(abandon())
+            os._exit(0)
+        """)
+
+    def test_a_child_does_not_report_the_writes_of_its_parent(self) -> None:
+        self.assert_logged(HANG, "the event loop has ended", """
+            asyncio.new_event_loop().run_until_complete(abandon())
+            if os.fork():
+                os.wait()
+        """)
+
+    def test_a_write_whose_caller_knows_the_outcome_is_not_logged(self) -> None:
+        self.assertEqual(self.stderr(self.node(SUCCESS, OUT_OF_BOUNDS), """
+            async def main():
+                await tally.increase("g", "k")
+                await asyncio.gather(tally.increase("g", "k"), return_exceptions=True)
+            asyncio.run(main())
+        """), "")
