@@ -208,6 +208,21 @@ func TestGatewayBillsBeyondTheLimits(t *testing.T) {
 	}
 }
 
+// TestGatewayBillsCallsThatAShutdownEnds stops a worker while its callers still wait for more words.
+func TestGatewayBillsCallsThatAShutdownEnds(t *testing.T) {
+	need.Program(t, "asyncio-python")
+	node, started := servertest.Start(t), time.Now()
+	g := startGateway(t, `{"key": {"organization": "acme"}}`, node.URL())
+	g.topUp("acme", "payment", 1000)
+	defer g.call("key", 7, true)()
+	defer g.call("key", 8, true)()
+	g.stop()
+	want := map[string]int64{"credit": 970, "budget": 30, "requests": 2, "tokens": 15, "concurrent": 0}
+	if got := gatewayNumbers(t, node.Client(), "acme", "key", started); !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
 // TestGatewayLedger compares every number with a ledger. Every third caller hangs up, top-ups arrive
 // twice, and the leader and a worker are killed.
 func TestGatewayLedger(t *testing.T) {

@@ -6,7 +6,7 @@ import os
 import secrets
 import uuid
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta, timezone
 from typing import Annotated, Any
@@ -92,11 +92,22 @@ tally = AsyncClient.from_environment(timeout=HOLD.total_seconds())  # a settleme
 
 @asynccontextmanager
 async def lifespan(app: FastAPI) -> AsyncIterator[None]:
-    async with tally:  # at the end, waits for the writes of callers who have hung up
+    async with tally:  # at the end, waits for the settlements, also of the calls that a shutdown has cancelled
         yield
 
 
 app = FastAPI(lifespan=lifespan)
+
+
+async def settle(call: Call) -> None:
+    try:
+        async with asyncio.timeout(1):
+            await tally.batch(*settlement(call))
+    except TimeoutError:  # the settlement goes on, and the client logs it if it fails
+        pass
+    except Refused as error:
+        if error.code != "hold_confirmed":  # which means that somebody else has billed the call
+            raise
 
 
 async def metered(x_api_key: Annotated[str, Header()]) -> AsyncIterator[Call]:
@@ -118,9 +129,7 @@ async def metered(x_api_key: Annotated[str, Header()]) -> AsyncIterator[Call]:
         yield call
     finally:
         if may_hold:
-            with suppress(TimeoutError):  # the settlement goes on, and the client logs it if it fails
-                async with asyncio.timeout(1):
-                    await tally.batch(*settlement(call))
+            await settle(call)
 
 
 async def model(words: int) -> AsyncIterator[str]:

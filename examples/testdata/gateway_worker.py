@@ -32,7 +32,7 @@ gateway.model = model
 gateway.WINDOW, gateway.PATIENCE = "1h", 120  # so that a busy machine changes no result
 gateway.KEYS = {name: gateway.Key(name, **limits) for name, limits in json.loads(sys.argv[1]).items()}
 listener = socket.create_server(("127.0.0.1", 0))
-server = uvicorn.Server(uvicorn.Config(gateway.app, log_level="warning"))
+server = uvicorn.Server(uvicorn.Config(gateway.app, log_level="warning", timeout_graceful_shutdown=1))
 print(json.dumps(f"http://127.0.0.1:{listener.getsockname()[1]}"), flush=True)
 threading.Thread(target=stop_at_end_of_input, daemon=True).start()
 server.run([listener])
