@@ -303,7 +303,8 @@ backup-region: ""
 backup-url-style: auto
 
 # The server-side encryption that uploads request, if the bucket's policy requires it:
-# AES256, aws:kms or aws:kms:KEY. If it is empty, the bucket's default applies.
+# AES256, aws:kms or aws:kms:dsse. Append :KEY to the last two to name a KMS key.
+# If it is empty, the bucket's default applies.
 backup-encryption: ""
 
 # The S3 credentials come from the environment variables AWS_ACCESS_KEY_ID and

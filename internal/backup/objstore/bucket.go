@@ -17,6 +17,7 @@ import (
 	"net/http/httptrace"
 	"net/url"
 	"path"
+	"regexp"
 	"strings"
 	"time"
 
@@ -85,18 +86,33 @@ func openBucket(location string, access Access, transport http.RoundTripper) (St
 }
 
 func serverSideEncryption(setting string) (encrypt.ServerSide, error) {
-	key, hasKey := strings.CutPrefix(setting, "aws:kms:")
-	switch {
-	case setting == "":
+	switch setting {
+	case "":
 		return nil, nil
-	case setting == "AES256":
+	case "AES256":
 		return encrypt.NewSSE(), nil
-	case setting == "aws:kms":
-		return encrypt.NewSSEKMS("", nil)
-	case hasKey && key != "":
-		return encrypt.NewSSEKMS(key, nil)
 	}
-	return nil, fmt.Errorf("backup-encryption %q is unknown; use AES256, aws:kms or aws:kms:KEY", setting)
+	match := kmsSetting.FindStringSubmatch(setting)
+	if match == nil || strings.HasPrefix(strings.ToLower(match[2]), "dsse") { // a mistyped method is no key
+		return nil, fmt.Errorf("backup-encryption %q is unknown; use AES256, aws:kms, aws:kms:dsse, or one of the last two with :KEY", setting)
+	}
+	keyed, err := encrypt.NewSSEKMS(match[2], nil)
+	return kmsEncryption{ServerSide: keyed, method: match[1]}, err
+}
+
+// kmsSetting matches a method of encryption with KMS, and an optional key.
+var kmsSetting = regexp.MustCompile(`^(aws:kms(?::dsse)?)(?::(.+))?$`)
+
+// kmsEncryption requests a given method, because the library knows only aws:kms.
+type kmsEncryption struct {
+	encrypt.ServerSide
+	method string
+}
+
+// Marshal implements encrypt.ServerSide.
+func (e kmsEncryption) Marshal(h http.Header) {
+	e.ServerSide.Marshal(h)
+	h.Set(encrypt.SseGenericHeader, e.method)
 }
 
 func bucketLookup(style, host string) (minio.BucketLookupType, error) {

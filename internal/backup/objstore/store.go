@@ -42,7 +42,8 @@ type Access struct {
 	Region string
 	// URLStyle says where a URL has the name of the bucket: "path", "host", or "auto" like "".
 	URLStyle string
-	// Encryption is the server-side encryption that uploads request: "AES256", "aws:kms", "aws:kms:KEY" or "".
+	// Encryption is the server-side encryption that uploads request: "AES256", "aws:kms",
+	// "aws:kms:dsse" or "". The two methods of KMS can be followed by ":KEY".
 	Encryption string
 	Keys       Keys
 	// InstanceRole allows asking the cloud's metadata service for credentials, if Keys is empty.

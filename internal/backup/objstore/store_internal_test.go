@@ -70,7 +70,10 @@ func bucketAt(t *testing.T, encryption string, handler http.HandlerFunc) Store {
 }
 
 func TestUploadsRequestEncryption(t *testing.T) {
-	for setting, want := range map[string]string{"": " ", "AES256": "AES256 ", "aws:kms": "aws:kms ", "aws:kms:arn:aws:kms:eu-west-1:1:key/2": "aws:kms arn:aws:kms:eu-west-1:1:key/2"} {
+	for setting, want := range map[string]string{
+		"": " ", "AES256": "AES256 ", "aws:kms": "aws:kms ", "aws:kms:arn:aws:kms:eu-west-1:1:key/2": "aws:kms arn:aws:kms:eu-west-1:1:key/2",
+		"aws:kms:dsse": "aws:kms:dsse ", "aws:kms:dsse:alias/backups": "aws:kms:dsse alias/backups",
+	} {
 		requested := make(chan string, 1)
 		store := bucketAt(t, setting, func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
