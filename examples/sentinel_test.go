@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"flag"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -56,9 +57,34 @@ func TestSentinelClients(t *testing.T) {
 			t.Cleanup(func() { c.check(leader.Process.Signal(syscall.SIGCONT)) })
 		})
 	})
+	t.Run("started without a leader", func(t *testing.T) { wantStartWithoutLeader(ctx, t) })
 	t.Run("killed", func(t *testing.T) {
 		c.countDuring(ctx, t, all, func(leader *launch.Node) { c.check(leader.Kill()) })
 	})
+}
+
+// wantStartWithoutLeader lets the first attempt of node-redis to find the master fail, as during an
+// election. Its setting against resending also limits these attempts.
+func wantStartWithoutLeader(ctx context.Context, t *testing.T) {
+	c := openSecureCluster(ctx, t)
+	node := c.nodes[c.master(ctx, t)]
+	door, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = door.Close() })
+	go func() {
+		if first, err := door.Accept(); err == nil {
+			_ = first.Close()
+		}
+		for near, err := door.Accept(); err == nil; near, err = door.Accept() {
+			if far, err := net.Dial("tcp", node.RedisAddr); err == nil {
+				go new(replyLoser).relay(near, far)
+			}
+		}
+	}()
+	send := c.connect(ctx, t, "node-redis", []string{door.Addr().String()})
+	await.True(t, "the first increase", func() bool { return len(send(ctx, "started")) > 0 })
 }
 
 // secureCluster has three nodes with TLS and tokens.

@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { createInterface } from 'node:readline'
+import { setTimeout } from 'node:timers/promises'
 
 const require = createRequire(new URL('../../sdk/js/', import.meta.url))
 const [kind, file, password, ...addresses] = process.argv.slice(2)
@@ -28,11 +29,22 @@ function nodeRedis(options, socket, sentinel) {
     .connect()
 }
 
+async function retried(connect) {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await connect()
+    } catch (error) {
+      if (attempt === 30) throw error
+      await setTimeout(1000)
+    }
+  }
+}
+
 const client = await {
   'ioredis-defaults': () => ioredis(),
   'ioredis': () => ioredis({ failoverDetector: true, sentinelCommandTimeout: 1000, connectTimeout: 1000, maxRetriesPerRequest: 0 }),
   'node-redis-defaults': () => nodeRedis(),
-  'node-redis': () => nodeRedis({ pingInterval: 500 }, { socketTimeout: 2000, connectTimeout: 2000 }, { maxCommandRediscovers: 0 }),
+  'node-redis': () => retried(() => nodeRedis({ pingInterval: 500 }, { socketTimeout: 2000, connectTimeout: 2000 }, { maxCommandRediscovers: 0 })),
 }[kind]()
 
 for await (const key of createInterface({ input: process.stdin })) {
