@@ -5,6 +5,7 @@
 #
 #   scripts/install-tools.sh         all tools except the large ones that only the tier long uses
 #   scripts/install-tools.sh long    those too: Podman, systemd-nspawn and a Debian system to boot
+#   scripts/install-tools.sh NAME... the tools of some checks; those of conda-forge need no root
 
 set -u
 unset CDPATH
@@ -14,7 +15,10 @@ cd "$(dirname "$0")/.." || exit 1
 case $* in
   "") wanted=$(grep -h '^# Needs: ' scripts/checks/*.sh | tools_of) ;;
   long) wanted=$(tools_of scripts/checks/*.sh) ;;
-  *) echo "usage: scripts/install-tools.sh [long]" >&2; exit 2 ;;
+  *)
+    wanted=$(for name in "$@"; do tools_of "scripts/checks/$name.sh" || exit; done) ||
+      { echo "usage: scripts/install-tools.sh [long | NAME...], with names from scripts/checks" >&2; exit 2; }
+    ;;
 esac
 
 missing_tools() {

@@ -28,6 +28,8 @@ jobs:
   lint:
     runs-on: ubuntu-latest
     timeout-minutes: 30
+    env:
+      CHECKS: vet modules shell workflow lint lint_js lint_python
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
@@ -36,6 +38,6 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
-      - run: pipx install 'ruff==0.16.*' && pipx install 'mypy==2.3.*'
-      - run: go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
-      - run: scripts/test.sh vet modules shell workflow lint lint_js lint_python
+      - uses: mamba-org/setup-micromamba@v2
+      - run: xargs scripts/install-tools.sh <<<"$CHECKS"
+      - run: xargs scripts/test.sh <<<"$CHECKS"
