@@ -21,7 +21,8 @@ type Decision struct {
 type Premise struct {
 	Group  string
 	Aspect Aspect
-	Digest Digest
+	Digest Digest // unless the aspect is about shares
+	Key    string // only if it is: the counter that must have none
 }
 
 // Aspect is a part of the state of a group. The numbers are on disk and on the wire: never reorder
@@ -33,7 +34,13 @@ const (
 	AspectShape    Aspect = 1 // which counters exist, and when they expire
 	AspectValues   Aspect = 2 // the shape and the values
 	AspectRevision Aspect = 3 // the modRevision
+	AspectUnheld   Aspect = 4 // a counter has no holds
+	AspectUnshared Aspect = 5 // a counter has neither holds nor contributions
 )
+
+// IsAboutShares reports whether a premise with this aspect names a counter instead of a digest. If that
+// counter has shares, the mutation is refused with CounterInUse, because another run would not help.
+func (a Aspect) IsAboutShares() bool { return a >= AspectUnheld }
 
 // Digest is the first 128 bits of a SHA-256.
 type Digest [16]byte

@@ -77,6 +77,10 @@ func commands() map[string]fsm.Command {
 				{Group: "g", Aspect: counter.AspectValues, Digest: seen.Digest(counter.AspectValues)},
 				{Group: "g", Aspect: counter.AspectRevision, Digest: seen.Digest(counter.AspectRevision)},
 			}}}},
+		"rename": {Type: fsm.TypeMutation, TimeMs: 1, Mutation: counter.Mutation{Operations: []counter.Operation{remove("g")},
+			Decision: &counter.Decision{Premises: []counter.Premise{
+				{Group: "g", Aspect: counter.AspectUnheld, Key: "a"}, {Group: "g", Aspect: counter.AspectUnshared, Key: "b"},
+			}}}},
 		"ranking": {Type: fsm.TypeRanking, TimeMs: 1, Ranking: counter.Ranking{Name: "busy", Prefix: "live:", Key: "viewers"}},
 		"expire":  {Type: fsm.TypeExpire, TimeMs: 1, ExpireMax: 1000},
 		"term":    {Type: fsm.TypeTerm, TimeMs: -1, ClusterID: "c-1", Level: 1},
@@ -146,8 +150,9 @@ func TestNoFieldIsForgotten(t *testing.T) {
 	operation.Tiebreak, operation.ID = 1, "i"
 	operation.Inherit, operation.Whole, full.Mutation.Decision = true, true, commands()["decision"].Mutation.Decision
 	operation.Keep = counter.KeepLowest
-	wantFieldsSet(t, reflect.ValueOf(full.Mutation), "Mutation")
 	wantDecoded(t, full)
+	full.Mutation.Decision.Premises[0].Key = commands()["rename"].Mutation.Decision.Premises[0].Key // it replaces the digest
+	wantFieldsSet(t, reflect.ValueOf(full.Mutation), "Mutation")
 
 	member := commands()["removed"]
 	wantFieldsSet(t, reflect.ValueOf(member.Member), "Member")

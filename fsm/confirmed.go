@@ -3,11 +3,11 @@ package fsm
 import (
 	"tally/counter"
 	"tally/fsm/internal/sorted"
-	"tally/internal/encoding/wire"
 )
 
-// From sharesLevel on, the ID of a confirmed hold starts no new hold until the old deadline. Otherwise
-// a late heartbeat or a redelivered order would take the amount a second time.
+// For ten minutes after a confirm, every operation with the hold's ID is refused. Otherwise a late
+// heartbeat, a redelivered order or the fallback of a repeated settlement would take the amount a second
+// time. At sharesLevel, only a new hold is refused, and only until the old deadline.
 //
 // Such IDs are entries of state.ids. They take less memory than the holds that they replace, so a
 // confirm needs no room. They are recorded after the last operation of a mutation, which can therefore
@@ -21,54 +21,47 @@ const confirmedMark = 1
 
 // confirmation is a change of state.ids that waits for the end of its mutation.
 type confirmation struct {
-	key        digest
+	id         groupID
 	deadlineMs int64 // 0 frees the ID
 }
 
-// digestOfHold returns the digest of: group ID text, a 0 byte, hold ID text. Neither the ID of a once,
-// which is never empty, nor an idempotency key has a 0 in that place.
-func digestOfHold(o *counter.Operation) digest {
-	var b keyBuffer
-	return counter.DigestOf(wire.AppendText(append(wire.AppendText(b[:0], o.Group), 0), o.Hold))
-}
-
-// confirmedUntil returns until when the hold ID of o is remembered as confirmed, or 0 if it has no entry.
-func (s *state) confirmedUntil(o *counter.Operation) int64 {
-	if s.level < sharesLevel || s.ids.entries.Len() == 0 {
-		return 0
+// checkConfirmed refuses an operation with the ID of a hold that is remembered as confirmed at timeMs.
+func (s *state) checkConfirmed(o *counter.Operation, timeMs int64) *refusal {
+	if o.Hold == "" || s.level < sharesLevel || s.level < LawsLevel && !isHeld(o) || s.ids.entries.Len() == 0 {
+		return nil
 	}
-	return s.ids.deadline(digestOfHold(o))
+	if untilMs := s.ids.deadline(idOfHold(o)); untilMs > timeMs {
+		return &refusal{code: counter.HoldConfirmed, found: untilMs}
+	}
+	return nil
 }
 
 // noteConfirmed is called when nothing can refuse the confirm o any more. deadlineMs is that of its hold.
 func (s *state) noteConfirmed(o *counter.Operation, deadlineMs int64) {
-	if s.level >= sharesLevel {
-		s.scratch.confirmed = append(s.scratch.confirmed, confirmation{digestOfHold(o), min(deadlineMs, s.timeMs+confirmedMsMax)})
+	if s.level < sharesLevel {
+		return
 	}
+	untilMs := s.timeMs + confirmedMsMax
+	if s.level < LawsLevel {
+		untilMs = min(untilMs, deadlineMs)
+	}
+	s.scratch.confirmed = append(s.scratch.confirmed, confirmation{idOfHold(o), untilMs})
 }
 
 // noteHeld is called when nothing can refuse the held change o any more. It cancels an earlier confirm
 // of the mutation, so that the new hold can be renewed, and its ID is free after a release.
 func (s *state) noteHeld(o *counter.Operation) {
 	if len(s.scratch.confirmed) > 0 {
-		s.scratch.confirmed = append(s.scratch.confirmed, confirmation{key: digestOfHold(o)})
+		s.scratch.confirmed = append(s.scratch.confirmed, confirmation{id: idOfHold(o)})
 	}
 }
 
 // recordConfirmed records the IDs of the holds that an applied mutation has confirmed.
 func (s *state) recordConfirmed() {
-	for i := range s.scratch.confirmed {
-		s.ids.confirm(&s.scratch.confirmed[i])
+	for _, c := range s.scratch.confirmed {
+		var b keyBuffer
+		s.ids.record(b.id(c.id, s.level), c.deadlineMs, confirmedMark)
 	}
-}
-
-func (t *ids) confirm(c *confirmation) {
-	if c.deadlineMs == 0 {
-		t.entries.Delete(c.key[:])
-		return
-	}
-	var value [sorted.TimeBytes + 1]byte
-	t.entries.Put(c.key[:], append(sorted.AppendTime(value[:0], c.deadlineMs), confirmedMark))
 }
 
 // resetConfirmed keeps confirmed IDs within their limit when log time is set back. It removes those that
@@ -78,10 +71,10 @@ func (t *ids) resetConfirmed(r timeReset) {
 		if len(value) == sorted.TimeBytes {
 			continue
 		}
-		c := confirmation{key: digest(key)}
+		untilMs := int64(0)
 		if deadlineMs := sorted.TimeAtStart(value); deadlineMs > r.fromMs {
-			c.deadlineMs = min(deadlineMs, r.toMs+confirmedMsMax)
+			untilMs = min(deadlineMs, r.toMs+confirmedMsMax)
 		}
-		t.confirm(&c)
+		t.record(key, untilMs, confirmedMark)
 	}
 }

@@ -129,6 +129,7 @@ func (s *state) expireGroup(name groups.Name, events *[]counter.Event) uint64 {
 	s.scratch.cells.Unpack(old)
 	expired := s.scratch.cells.Expire(s.timeMs)
 	s.store(name, old)
+	s.noteLapsed(name.ID, expired)
 	s.dropShares(name.ID, expired)
 	for _, key := range expired {
 		s.emit(events, counter.Event{Kind: counter.Delete, Group: name.ID, Key: key, Expired: true})

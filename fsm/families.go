@@ -16,7 +16,7 @@ type family struct {
 
 var (
 	counterFamily      = family{step.applyChange, (*refusal).explainCounter, appendCounterResult, readCounterResult}
-	deleteFamily       = family{step.deleteCounters, (*refusal).explainCounter, appendCounterResult, readCounterResult}
+	deleteFamily       = family{step.deleteCounters, (*refusal).explainDelete, appendCounterResult, readCounterResult}
 	holdFamily         = family{step.endHold, (*refusal).explainConfirm, appendHoldResult, readHoldResult}
 	contributionFamily = family{step.contribute, (*refusal).explainContribution, appendContributionResult, readContributionResult}
 )

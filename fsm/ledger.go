@@ -43,7 +43,8 @@ type share struct {
 type ledger struct {
 	ranked                        bool // the shares are contributions
 	shares, deadlines, ranks, due sorted.Map
-	undo                          []ledgerUndo // the changes since the last call of keep
+	sums                          map[string]*sums // of the counters that have many shares, by their encoded names
+	undo                          []ledgerUndo     // the changes since the last call of keep
 	ledgerCharges
 }
 
@@ -58,12 +59,13 @@ type ledgerUndo struct {
 type dropped struct {
 	ranges      [3]sorted.Range // of namedMaps
 	hasDeadline bool
+	sums        *sums // nil unless they were kept
 	charge      int64 // see sharesCharge; 0 without a quota
 	isLarge     bool  // the charge was remembered
 }
 
 func newLedger(ranked bool) ledger {
-	return ledger{ranked: ranked, shares: sorted.Map{Options: sorted.Options{Hashed: true}}}
+	return ledger{ranked: ranked, shares: sorted.Map{Options: sorted.Options{Hashed: true}}, sums: map[string]*sums{}}
 }
 
 // keyBuffer has room for most keys, so that they need no allocation.
@@ -193,6 +195,7 @@ func (l *ledger) write(n counter.Name, before, after *share) {
 		toMs, _ := l.earliest(name)
 		l.moveDue(n, name, fromMs, toMs)
 	}
+	l.updateSums(n, name, before, after)
 	if isCharged && before.exists != after.exists {
 		l.trackSize(n, name)
 	}
@@ -211,7 +214,8 @@ func (l *ledger) drop(n counter.Name) {
 	name := b.name(n)
 	deadlineMs, _ := l.earliest(name)
 	l.moveDue(n, name, deadlineMs, 0)
-	d := &dropped{hasDeadline: deadlineMs != 0}
+	d := &dropped{hasDeadline: deadlineMs != 0, sums: l.sums[string(name)]}
+	delete(l.sums, string(name))
 	if l.totals.Counts(n.Group) {
 		d.charge, d.isLarge = l.sharesCharge(n), l.large[string(name)] != nil
 	}
@@ -235,6 +239,9 @@ func (l *ledger) rollBack() {
 		l.chargeDropped(u.Name, name, u.dropped, 1)
 		for i, m := range l.namedMaps() {
 			m.Paste(u.dropped.ranges[i])
+		}
+		if u.dropped.sums != nil {
+			l.sums[string(name)] = u.dropped.sums
 		}
 		deadlineMs, _ := l.earliest(name)
 		l.moveDue(u.Name, name, 0, deadlineMs)

@@ -1,6 +1,10 @@
 package fsm
 
-import "tally/counter"
+import (
+	"slices"
+
+	"tally/counter"
+)
 
 // Level is the version number of the formats and rules that the nodes of a cluster share: commands,
 // snapshots, messages between nodes, files in the data directory, and what a command does.
@@ -18,7 +22,7 @@ import "tally/counter"
 //	6  2026-12-28  once; epochs
 //	7  2026-12-28  require; events of once
 //	8  2027-01-05  stricter rules for holds, set, keep and deadlines; refusals with an expiry; keys without a timestamp last a day
-//	9  2027-01-05  the laws for shares and for retries
+//	9  2027-01-05  the laws for shares and for retries; IDs name their group
 type Level uint8
 
 // HighestLevel is the newest level that this build supports.
@@ -32,6 +36,9 @@ func LevelOf(m *counter.Mutation) Level {
 	}
 	if m.Decision != nil {
 		level = DecisionLevel
+		if slices.ContainsFunc(m.Decision.Premises, func(p counter.Premise) bool { return p.Aspect.IsAboutShares() }) {
+			level = LawsLevel
+		}
 	}
 	for i := range m.Operations {
 		level = max(level, Level(m.Operations[i].Level()))

@@ -29,6 +29,7 @@ type model struct {
 	ids      map[[2]string]int64 // deadlines by group and ID; never removed
 	// confirmed is like ids for confirmed holds. confirming has those of the current mutation.
 	confirmed, confirming map[[2]string]int64
+	lapsed                map[[2]string]int64 // until when a settlement may name an expired counter, by group and key
 
 	refusedExpiresMs int64 // the expiry that the refusal of the last operation reports
 }
@@ -63,14 +64,17 @@ func (g modelGroup) delete(key string) {
 func (g modelGroup) undo(name modelHoldName) bool {
 	amount := g.holds[name].amount
 	delete(g.holds, name)
-	value := new(big.Int).Sub(g.counters[name.key], amount)
+	g.counters[name.key] = nearestInt64(new(big.Int).Sub(g.counters[name.key], amount))
+	return amount.Sign() != 0
+}
+
+func nearestInt64(value *big.Int) *big.Int {
 	for _, limit := range []int64{math.MinInt64, math.MaxInt64} {
 		if nearest := big.NewInt(limit); !value.IsInt64() && value.Sign() == nearest.Sign() {
-			value = nearest
+			return nearest
 		}
 	}
-	g.counters[name.key] = value
-	return amount.Sign() != 0
+	return value
 }
 
 // alive returns the group without its expired counters.
@@ -97,6 +101,11 @@ func (m *model) expire(id string) {
 	case len(alive.counters) == 0:
 		delete(m.groups, id)
 		return
+	}
+	for name, hold := range m.groups[id].holds {
+		if m.level >= 9 && name.id != "" && hold.deadlineMs > m.timeMs && alive.counters[name.key] == nil && alive.hasHoldAfter(m.timeMs) {
+			m.lapsed[[2]string{id, name.key}] = max(m.lapsed[[2]string{id, name.key}], hold.deadlineMs+24*hour)
+		}
 	}
 	alive.modRevision = m.revision
 	m.groups[id] = alive
@@ -142,20 +151,20 @@ func (m *model) apply(mutation counter.Mutation) (outcomes []counter.Outcome, co
 	for _, o := range mutation.Operations {
 		m.settle(o.Group)
 	}
-	before := m.copy()
+	before, lapsedBefore := m.copy(), maps.Clone(m.lapsed)
 	m.confirming = map[[2]string]int64{}
 	for i, o := range mutation.Operations {
-		kept := m.copy()
+		kept, lapsedKept := m.copy(), maps.Clone(m.lapsed)
 		if m.level >= 5 {
 			m.settle(o.Group) // an earlier operation can set a deadline that has passed
 		}
 		outcome, code := m.applyOperation(m.groups, o)
 		switch {
 		case code != "" && mutation.Independent:
-			m.groups = kept
+			m.groups, m.lapsed = kept, lapsedKept
 			outcome = counter.Outcome{Group: o.Group, Refused: &counter.Error{Code: code}}
 		case code != "":
-			m.groups = before
+			m.groups, m.lapsed = before, lapsedBefore
 			return nil, code, i
 		case o.Kind != counter.Set:
 			outcome.Created = 0
@@ -190,7 +199,7 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 	}
 	changed, holdID := false, [2]string{o.Group, o.Hold}
 	switch {
-	case o.Kind.Info().HasDelta && m.confirmed[holdID] > m.timeMs:
+	case (o.Kind.Info().HasDelta || m.level >= 9) && m.confirmed[holdID] > m.timeMs:
 		return outcome, counter.HoldConfirmed
 	case o.Kind.Info().Contributes:
 		var code counter.Code
@@ -201,11 +210,14 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 	case o.Kind == counter.Confirm, o.Kind == counter.Release:
 		var code counter.Code
 		deadlineMs := g.holdDeadline(o.Hold)
-		if changed, code = g.endHold(o, &outcome); code != "" {
+		if changed, code = m.endHold(g, o, &outcome); code != "" {
 			return outcome, code
 		}
 		if o.Kind == counter.Confirm && m.level >= 8 {
 			m.confirming[holdID] = min(deadlineMs, m.timeMs+600_000)
+		}
+		if o.Kind == counter.Confirm && m.level >= 9 {
+			m.confirming[holdID] = m.timeMs + 600_000
 		}
 		o.Counters = nil
 	case o.All:
@@ -215,22 +227,29 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 		clear(g.holds)
 	case o.Kind == counter.Delete:
 		outcome.Deleted = []string{}
+		endsHolds := slices.ContainsFunc(o.Keys, g.isHeld)
 		for _, key := range o.Keys {
 			if g.counters[key] != nil {
 				g.delete(key)
 				outcome.Deleted = append(outcome.Deleted, key)
 			}
 		}
+		if m.level >= 9 && endsHolds && g.hasHoldAfter(0) {
+			return outcome, counter.CounterInUse
+		}
 	}
 	for _, c := range o.Counters {
 		value, old := big.NewInt(c.Value), g.counters[c.Key]
 		exists := old != nil
 		if o.Keep != 0 && exists && !beats(o.Keep, value, old) {
+			if up, down := g.held(c.Key, ""); m.level >= 9 && up.Cmp(down) != 0 {
+				return outcome, counter.CounterInUse
+			}
 			outcome.Counters = append(outcome.Counters, by(c.Key, old.Int64()))
 			g.addExpiry(&outcome, c.Key)
 			continue
 		}
-		if o.Kind == counter.Set && m.level >= 8 && exists && value.Cmp(old) != 0 && g.isInUse(c) {
+		if o.Kind == counter.Set && m.level >= 8 && exists && (value.Cmp(old) != 0 || m.level >= 9) && m.isInUse(g, c) {
 			return outcome, counter.CounterInUse
 		}
 		if o.Existing && !exists || o.Expiry.Existing && (!exists || o.Expiry.Rule == counter.ExpireNever && g.expires[c.Key] == 0) {
@@ -261,7 +280,7 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 		default:
 			panic(fmt.Sprintf("the model does not know the operation %q", o.Kind))
 		}
-		if bounded := within(o.Bounds, old, value); o.Kind != counter.Set && bounded.Cmp(value) != 0 {
+		if bounded := within(m.bounds(g, o, c.Key), old, value); o.Kind != counter.Set && bounded.Cmp(value) != 0 {
 			if !o.Bounds.Clamp {
 				return outcome, m.outOfBounds(g, c.Key)
 			}
@@ -336,14 +355,63 @@ func (g modelGroup) holdDeadline(id string) (deadlineMs int64) {
 	return deadlineMs
 }
 
-// isInUse reports whether a hold or a contribution prevents a set that would change the counter.
-func (g modelGroup) isInUse(c counter.Counter) bool {
+// isInUse reports whether a hold or a contribution prevents a set of a counter that exists.
+func (m *model) isInUse(g modelGroup, c counter.Counter) bool {
+	sum, contributors := new(big.Int), 0
+	for name, share := range g.holds {
+		if name.key == c.Key && name.user != "" {
+			sum.Add(sum, share.amount)
+			contributors++
+		}
+	}
+	isBelowSum := c.Value > 0 && c.Value < g.counters[c.Key].Int64() && big.NewInt(c.Value).Cmp(sum) < 0
+	return g.isHeld(c.Key) || contributors > 0 && c.Value == 0 || m.level >= 9 && isBelowSum
+}
+
+func (g modelGroup) isHeld(key string) bool {
 	for name := range g.holds {
-		if name.key == c.Key && (name.id != "" || c.Value == 0) {
+		if name.key == key && name.id != "" {
 			return true
 		}
 	}
 	return false
+}
+
+func (g modelGroup) hasHoldAfter(timeMs int64) bool {
+	for name, hold := range g.holds {
+		if name.id != "" && hold.deadlineMs > timeMs {
+			return true
+		}
+	}
+	return false
+}
+
+// held adds up the positive and the negative holds of a counter, except for one.
+func (g modelGroup) held(key, except string) (up, down *big.Int) {
+	up, down = new(big.Int), new(big.Int)
+	for name, hold := range g.holds {
+		switch {
+		case name.key != key || name.id == "" || name.id == except:
+		case hold.amount.Sign() > 0:
+			up.Add(up, hold.amount)
+		default:
+			down.Add(down, hold.amount)
+		}
+	}
+	return up, down
+}
+
+// bounds returns the bounds of o for a counter, with room for the release of its other holds.
+func (m *model) bounds(g modelGroup, o counter.Operation, key string) counter.Bounds {
+	b := o.Bounds
+	up, down := g.held(key, o.Hold)
+	if b.HasMin && m.level >= 9 {
+		b = b.WithMin(nearestInt64(up.Add(up, big.NewInt(b.Min()))).Int64())
+	}
+	if b.HasMax && m.level >= 9 {
+		b = b.WithMax(nearestInt64(down.Add(down, big.NewInt(b.Max()))).Int64())
+	}
+	return b
 }
 
 func (g modelGroup) require(o counter.Operation) counter.Code {
@@ -369,7 +437,7 @@ func (g modelGroup) require(o counter.Operation) counter.Code {
 	return ""
 }
 
-func (g modelGroup) endHold(o counter.Operation, outcome *counter.Outcome) (changed bool, _ counter.Code) {
+func (m *model) endHold(g modelGroup, o counter.Operation, outcome *counter.Outcome) (changed bool, _ counter.Code) {
 	used := map[string]int64{}
 	for _, c := range o.Counters {
 		used[c.Key] = c.Value
@@ -390,6 +458,7 @@ func (g modelGroup) endHold(o counter.Operation, outcome *counter.Outcome) (chan
 		}
 		changed = g.undo(name) || changed
 	}
+	maps.DeleteFunc(used, func(key string, _ int64) bool { return m.lapsed[[2]string{o.Group, key}] > m.timeMs })
 	switch {
 	case o.Kind == counter.Confirm && outcome.EndedHolds == 0:
 		return false, counter.HoldNotFound
@@ -414,7 +483,7 @@ func (m *model) contribute(g modelGroup, o counter.Operation, outcome *counter.O
 		}
 		difference := new(big.Int).Sub(amount, before)
 		wanted := new(big.Int).Add(old, difference)
-		value := within(o.Bounds, old, wanted)
+		value := within(m.bounds(g, o, c.Key), old, wanted)
 		switch {
 		case o.Existing && !exists:
 			return false, counter.CounterNotFound
@@ -592,7 +661,13 @@ var contestedOperations = rapid.Custom(func(t *rapid.T) counter.Operation {
 	id, c := holdIDs.Draw(t, "ID"), by(fmt.Sprint("k", rapid.IntRange(0, 1).Draw(t, "key")), rapid.Int64Range(-1, 1).Draw(t, "value"))
 	keep := rapid.SampledFrom([]counter.Keep{counter.KeepLowest, counter.KeepHighest, 0}).Draw(t, "keep")
 	hold := held(id, rapid.Int64Range(20, 200).Draw(t, "ms"), increase("a", c))
+	bounded := rapid.SampledFrom([]counter.Operation{hold, increase("a", c), contribute(id, "a", c)}).Draw(t, "bounded")
+	bounded.Bounds = counter.Bounds{Clamp: rapid.Bool().Draw(t, "clamp")}.WithMin(0).WithMax(1)
+	expiring := increase("a", by(c.Key, 0))
+	expiring.Expiry = counter.Expiry{Rule: counter.ExpireAt, Ms: 1}
 	return rapid.SampledFrom([]counter.Operation{
+		held(id, 200, increase("a", by("k0", 1), by("k1", 1))), bounded, expiring, confirm("a", id, by(c.Key, 0)), remove("a", c.Key),
+		contribute(id, "a", by(c.Key, 2)),
 		hold, confirm("a", id), keeping(keep, contribute(id, "a", c)), keeping(keep, set("a", c)), release("a", id),
 	}).Draw(t, "operation")
 })
@@ -651,9 +726,9 @@ func compareWithModel(t *testing.T, contested bool, codes ...counter.Code) {
 	applied, refused := map[counter.Code]int{}, 0
 	rapid.Check(t, func(rt *rapid.T) {
 		n := newNode(t, fsm.Config{})
-		level := rapid.SampledFrom([]fsm.Level{fsm.HighestLevel, fsm.HighestLevel, fsm.HighestLevel, 7, 4}).Draw(rt, "level")
+		level := rapid.SampledFrom([]fsm.Level{fsm.HighestLevel, fsm.HighestLevel, fsm.HighestLevel, 8, 7, 4}).Draw(rt, "level")
 		n.apply(fsm.Command{Type: fsm.TypeLevel, TimeMs: 1, Level: level})
-		m := model{level: level, revision: 1, timeMs: 1, groups: map[string]modelGroup{}, ids: map[[2]string]int64{}, confirmed: map[[2]string]int64{}}
+		m := model{level: level, revision: 1, timeMs: 1, groups: map[string]modelGroup{}, ids: map[[2]string]int64{}, confirmed: map[[2]string]int64{}, lapsed: map[[2]string]int64{}}
 		var timed []counter.Operation // those that may have set a deadline
 		for range rapid.IntRange(1, 40).Draw(rt, "length") {
 			mutation := mutations(m.revision).Draw(rt, "mutation")

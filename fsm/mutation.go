@@ -51,7 +51,7 @@ func (s *state) mutate(m *counter.Mutation, events *[]counter.Event) ([]counter.
 		*events = slices.Grow(*events, changed+deleted)
 	}
 	s.emitIDs(m, events)
-	s.scratch.confirmed = s.scratch.confirmed[:0]
+	s.scratch.confirmed = reuse(s.scratch.confirmed)
 	passed := false // an earlier operation may have set a deadline that has passed
 	for i := range m.Operations {
 		operation := &m.Operations[i]
@@ -90,6 +90,7 @@ func (s *state) keepChanges(events *[]counter.Event) int {
 	s.scratch.undo = reuse(s.scratch.undo)
 	s.holds.keep()
 	s.contributions.keep()
+	s.ids.keep()
 	if events == nil {
 		return 0
 	}
@@ -115,6 +116,7 @@ func (s *state) rollBack() {
 	s.scratch.undo = reuse(s.scratch.undo)
 	s.holds.rollBack()
 	s.contributions.rollBack()
+	s.ids.rollBack()
 }
 
 // A step applies the operations of one mutation. The methods for each family are in op_*.go.
@@ -134,6 +136,9 @@ func (s step) apply(o *counter.Operation, outcome *counter.Outcome) (refused *re
 	}
 	if s.level >= 8 && arithmetic.HasStaleDeadline(o, s.timeMs) {
 		return &refusal{code: staleDeadline, found: s.timeMs}
+	}
+	if refusal := s.checkConfirmed(o, s.timeMs); refusal != nil {
+		return refusal
 	}
 	outcome.Group = o.Group
 	s.scratch.cells.Unpack(old)

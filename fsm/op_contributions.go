@@ -72,7 +72,7 @@ func (s step) contributeTo(o *counter.Operation, given counter.Counter) (changed
 	after := before
 	if difference != 0 {
 		kind, operand := stepOf(difference)
-		one, applied, refusal := s.change(&counter.Operation{Kind: kind, Bounds: o.Bounds}, counter.Counter{Key: given.Key, Value: operand})
+		one, applied, refusal := s.change(&counter.Operation{Kind: kind, Group: o.Group, Bounds: o.Bounds}, counter.Counter{Key: given.Key, Value: operand}, &share{})
 		if refusal != nil {
 			return false, refusal
 		}

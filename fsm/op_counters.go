@@ -29,21 +29,20 @@ func (s step) changeCounters(o *counter.Operation, outcome *counter.Outcome) (ch
 		if o.Whole {
 			given.Key = s.changeOthers(o, given.Key)
 		}
-		if o.Keep != 0 {
-			if at, found := cells.Find(given.Key); found && !isBetter(o.Keep, given.Value, cells.At(at).Value) {
-				outcome.Counters[i] = counter.Counter{Key: given.Key, Value: cells.At(at).Value}
-				outcome.Expires = groups.AddExpiry(outcome.Expires, given.Key, cells.At(at).ExpiresMs)
-				continue
-			}
-		}
-		if o.Kind == counter.Set && s.level >= sharesLevel {
-			if refusal := s.checkShares(o.Group, given); refusal != nil {
+		if o.Kind == counter.Set {
+			old, refusal := s.keptBySet(o, given)
+			if refusal != nil {
 				refusal.counter = i
 				return false, refusal
 			}
+			if old != nil {
+				outcome.Counters[i] = counter.Counter{Key: given.Key, Value: old.Value}
+				outcome.Expires = groups.AddExpiry(outcome.Expires, given.Key, old.ExpiresMs)
+				continue
+			}
 		}
 		before := cells.Count
-		one, applied, refusal := s.change(o, given)
+		one, applied, refusal := s.change(o, given, &share{})
 		if refusal != nil {
 			refusal.counter = i
 			return false, refusal
@@ -64,18 +63,17 @@ func (s step) changeCounters(o *counter.Operation, outcome *counter.Outcome) (ch
 	return changed, nil
 }
 
-// checkShares refuses a set after which undoing a share would give a value that nobody has asked for.
-// Contributions prevent only a reset to 0, because any other value can be a correction of their total.
-func (s step) checkShares(group string, given counter.Counter) *refusal {
-	cells := &s.scratch.cells
-	if at, found := cells.Find(given.Key); !found || cells.At(at).Value == given.Value {
-		return nil
+// keptBySet returns the counter if a set with keep leaves it as it is, or the refusal of the set.
+func (s step) keptBySet(o *counter.Operation, given counter.Counter) (*groups.Cell, *refusal) {
+	at, found := s.scratch.cells.Find(given.Key)
+	if !found {
+		return nil, nil
 	}
-	n := counter.Name{Group: group, Key: given.Key}
-	if holds := s.holds.count(n); holds > 0 || given.Value == 0 && s.contributions.count(n) > 0 {
-		return &refusal{code: counter.CounterInUse, found: int64(holds)}
+	n, old := counter.Name{Group: o.Group, Key: given.Key}, s.scratch.cells.At(at)
+	if o.Keep != 0 && !isBetter(o.Keep, given.Value, old.Value) {
+		return old, s.checkKept(n)
 	}
-	return nil
+	return nil, s.checkSet(n, old.Value, given.Value)
 }
 
 // isBetter reports whether value replaces old in an operation with keep.
@@ -110,8 +108,8 @@ func (s step) changeOthers(o *counter.Operation, key string) string {
 }
 
 // change applies o to one counter in the scratch memory. It returns the counter's cell, valid until
-// the next change, and how much of the operand was applied.
-func (s step) change(o *counter.Operation, given counter.Counter) (changed *groups.Cell, applied int64, _ *refusal) {
+// the next change, and how much of the operand was applied. own is as for boundsBesideHolds.
+func (s step) change(o *counter.Operation, given counter.Counter, own *share) (changed *groups.Cell, applied int64, _ *refusal) {
 	c := &s.scratch.cells
 	at, found := c.Find(given.Key)
 	old := o.Kind.Info().Missing
@@ -124,9 +122,13 @@ func (s step) change(o *counter.Operation, given counter.Counter) (changed *grou
 	value, fits := arithmetic.Compute(o.Kind, old, given.Value)
 	applied = given.Value
 	if o.Bounds.HasMin || o.Bounds.HasMax {
-		if limit, crossed := crosses(o, old, given.Value, value, fits); crossed {
+		bounds := s.boundsBesideHolds(counter.Name{Group: o.Group, Key: given.Key}, o.Bounds, own)
+		if limit, crossed := crosses(o.Kind, &bounds, old, given.Value, value, fits); crossed {
 			if !o.Bounds.Clamp {
 				refused := &refusal{code: counter.OutOfBounds, found: old}
+				if _, crossed := crosses(o.Kind, &o.Bounds, old, given.Value, value, fits); !crossed {
+					refused.code = heldOutOfBounds
+				}
 				if found && s.level >= 8 {
 					refused.expiresMs = c.At(at).ExpiresMs
 				}
@@ -163,15 +165,14 @@ func (s *state) setValue(c *groups.Cell, value int64) {
 	}
 }
 
-// crosses reports whether a change from old to value crosses one of o's bounds. limit is the value
+// crosses reports whether a change from old to value crosses one of the bounds. limit is the value
 // to clamp to: the bound, or old if old is already beyond it. The caller sets fits to false if
 // value overflowed.
-func crosses(o *counter.Operation, old, operand, value int64, fits bool) (limit int64, crossed bool) {
-	b := &o.Bounds
+func crosses(kind counter.Kind, b *counter.Bounds, old, operand, value int64, fits bool) (limit int64, crossed bool) {
 	switch {
 	case operand == 0:
 		return 0, false
-	case raises(o.Kind, operand):
+	case raises(kind, operand):
 		return max(old, b.Max()), b.HasMax && (!fits || value > b.Max())
 	default:
 		return min(old, b.Min()), b.HasMin && (!fits || value < b.Min())
@@ -207,6 +208,9 @@ func (s step) deleteCounters(o *counter.Operation, outcome *counter.Outcome) (ch
 				c.Remove(at)
 				deleted = append(deleted, key)
 			}
+		}
+		if refusal := s.checkDelete(o.Group, deleted); refusal != nil {
+			return false, refusal
 		}
 		outcome.Deleted = deleted
 	}
@@ -298,6 +302,14 @@ func (r *reader) deleted(keys []string) []string {
 	return deleted
 }
 
+// heldOutOfBounds is a bound that would be crossed only if holds were released. Callers get OutOfBounds.
+const heldOutOfBounds counter.Code = "held_out_of_bounds"
+
+// explainDelete explains why a delete was refused.
+func (r *refusal) explainDelete(*counter.Operation) *counter.Error {
+	return counter.Errorf(r.code, "a deleted counter and a counter that stays both have open holds, so a hold could end on only a part of its counters; nothing was changed; end the holds first, or delete all held counters of the group in one operation")
+}
+
 // explainCounter explains why one of the counters of o was refused.
 func (r *refusal) explainCounter(o *counter.Operation) *counter.Error {
 	given := o.Counters[r.counter]
@@ -310,11 +322,11 @@ func (r *refusal) explainCounter(o *counter.Operation) *counter.Error {
 			return r.outOfBounds(o, "the counter %s is %d; to hold %d in all would cross the bound %s, and nothing was changed", key, r.found, given.Value, explainBound(o, given.Value))
 		}
 		return r.outOfBounds(o, "the counter %s is %d; to %s it by %d would cross the bound %s, and nothing was changed", key, r.found, o.Kind, given.Value, explainBound(o, given.Value))
-	case counter.HoldConfirmed:
-		return counter.Errorf(r.code, "the hold %s was confirmed, so its ID starts no new hold until %s; nothing was changed; drop a late renewal or a repeated order, and give a new reservation a new ID", strconv.Quote(o.Hold), counter.TimeText(r.found))
+	case heldOutOfBounds:
+		return r.outOfBounds(o, "the counter %s is %d, but that includes open holds, whose release after this change would make it cross a bound; nothing was changed; try again when the holds are confirmed", key, r.found)
 	case counter.CounterInUse:
 		if r.found == 0 {
-			return counter.Errorf(r.code, "the counter %s has contributions, which a set to 0 would leave in place; nothing was changed; to reset the counter, delete it and set it in one batch", key)
+			return counter.Errorf(r.code, "the counter %s has contributions, which a set to 0 or to less than their sum would leave in place; nothing was changed; to reset the counter, delete it and set it in one batch", key)
 		}
 		return counter.Errorf(r.code, "the counter %s has open holds, whose release or expiry would change the new value; nothing was changed; increase or decrease it by the difference instead", key)
 	case counter.TooManyCounters:

@@ -22,9 +22,6 @@ func isHeld(o *counter.Operation) bool { return o.Hold != "" && o.Kind.Info().Ha
 // only by the difference between the new and the old amount. Renewing a hold with the same amount
 // does not change the group, and has no event.
 func (s step) applyHold(o *counter.Operation, outcome *counter.Outcome) (changed bool, _ *refusal) {
-	if untilMs := s.confirmedUntil(o); untilMs > s.timeMs {
-		return false, &refusal{code: counter.HoldConfirmed, found: untilMs}
-	}
 	cells := &s.scratch.cells
 	sign := int64(1)
 	if o.Kind == counter.Decrease {
@@ -42,8 +39,8 @@ func (s step) applyHold(o *counter.Operation, outcome *counter.Outcome) (changed
 			return false, &refusal{code: counter.OutOfRange, counter: i, found: cells.ValueAt(at, exists)}
 		}
 		if difference != 0 || !exists {
-			change := counter.Operation{Kind: o.Kind, Bounds: o.Bounds}
-			_, applied, refusal := s.change(&change, counter.Counter{Key: given.Key, Value: difference})
+			change := counter.Operation{Kind: o.Kind, Group: o.Group, Bounds: o.Bounds}
+			_, applied, refusal := s.change(&change, counter.Counter{Key: given.Key, Value: difference}, &before)
 			if refusal != nil {
 				refusal.counter = i
 				return false, refusal
@@ -89,7 +86,8 @@ func (s step) moveDeadline(o *counter.Operation) {
 func (s step) endHold(o *counter.Operation, outcome *counter.Outcome) (changed bool, _ *refusal) {
 	cells := &s.scratch.cells
 	unheld := slices.IndexFunc(o.Counters, func(c counter.Counter) bool {
-		return !s.holds.get(counter.Name{Group: o.Group, Key: c.Key}, o.Hold).exists
+		n := counter.Name{Group: o.Group, Key: c.Key}
+		return !s.holds.get(n, o.Hold).exists && !s.hasLapsed(n)
 	})
 	deadlineMs := int64(0) // the latest, because a hold from before sharesLevel can have several
 	for i := range cells.List() {
@@ -140,7 +138,16 @@ func readHoldResult(r reader, _ *counter.Operation, outcome *counter.Outcome) re
 	return r
 }
 
-// explainConfirm explains why a confirm was refused. A release never is.
+// explainConfirmed explains the refusal of checkConfirmed.
+func (r *refusal) explainConfirmed(o *counter.Operation) *counter.Error {
+	advice := "drop a late renewal or a repeated order, and give a new reservation a new ID"
+	if !isHeld(o) {
+		advice = "the confirmed amounts stay, so do not write them again"
+	}
+	return counter.Errorf(r.code, "the hold %s was confirmed, so its ID is refused until %s; nothing was changed; %s", strconv.Quote(o.Hold), counter.TimeText(r.found), advice)
+}
+
+// explainConfirm explains why a confirm was refused.
 func (r *refusal) explainConfirm(o *counter.Operation) *counter.Error {
 	hold := strconv.Quote(o.Hold)
 	if r.code == counter.HoldNotFound {

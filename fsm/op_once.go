@@ -23,7 +23,7 @@ func (s *state) repeatedAt(m *counter.Mutation, timeMs int64) *refusal {
 		if o.Kind != counter.Once {
 			continue
 		}
-		if deadlineMs := s.ids.deadline(digestOfID(o)); deadlineMs > timeMs {
+		if deadlineMs := s.ids.deadline(idOfOnce(o)); deadlineMs > timeMs {
 			return &refusal{code: counter.AlreadyApplied, operation: i, found: deadlineMs}
 		}
 	}
@@ -57,7 +57,8 @@ func (s *state) emitIDs(m *counter.Mutation, events *[]counter.Event) {
 func (s *state) recordIDs(m *counter.Mutation, outcomes []counter.Outcome) {
 	for i := range m.Operations {
 		if o := &m.Operations[i]; o.Kind == counter.Once && outcomes[i].Refused == nil {
-			s.ids.record(digestOfID(o), arithmetic.ExpiryTime(&o.Expiry, s.timeMs))
+			var b keyBuffer
+			s.ids.record(b.id(idOfOnce(o), s.level), arithmetic.ExpiryTime(&o.Expiry, s.timeMs))
 		}
 	}
 }

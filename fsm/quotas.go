@@ -51,6 +51,7 @@ func (s *state) setQuotas(rules *quota.Rules) {
 		s.totals, s.hasQuotas = s.countGroups(rules), true
 		s.holds.startCharging(s.totals)
 		s.contributions.startCharging(s.totals)
+		s.ids.startCharging(s.totals)
 	}
 }
 

@@ -51,6 +51,7 @@ func TestTotalsEqualARecount(t *testing.T) {
 		for _, id := range ids {
 			s.apply(&Command{Type: TypeMutation, Mutation: counter.Mutation{Operations: []counter.Operation{{Kind: counter.Delete, Group: id, All: true}}}}, nil)
 		}
+		s.apply(&Command{Type: TypeExpire, TimeMs: s.timeMs + 2*lapsedMs}, nil) // the IDs
 		if left := s.totals.Of("t:")[0].Bytes; left != 0 || len(s.holds.large)+len(s.contributions.large) != 0 {
 			t.Errorf("seed %d: an empty state is charged %d bytes, and remembers %v and %v", seed, left, s.holds.large, s.contributions.large)
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"runtime"
+	"strings"
 
 	"tally/fsm/internal/groups"
 	"tally/fsm/internal/sorted"
@@ -21,6 +22,7 @@ type ledgerLoader struct {
 	last    string // the key of the previous share
 	name    string // the encoded name of its counter
 	firstMs int64  // the earliest deadline among the shares of that counter; 0 for none
+	sums    sums   // of that counter
 }
 
 func newLedgerLoader(s *state, l *ledger, what string) *ledgerLoader {
@@ -72,6 +74,7 @@ func (l *ledgerLoader) load(r *reader) {
 func (l *ledgerLoader) index(sh *share) {
 	var b keyBuffer
 	name := append(b[:0], l.name...)
+	l.sums.add(sh, 1)
 	if l.ledger.ranked {
 		l.ranks.Add(appendRankKey(name, sh.amount, sh.revision, sh.tiebreak, sh.id))
 	}
@@ -83,7 +86,10 @@ func (l *ledgerLoader) index(sh *share) {
 
 func (l *ledgerLoader) endCounter() {
 	sorted.MoveDeadline(&l.ledger.due, l.name, 0, l.firstMs)
-	l.firstMs = 0
+	if l.sums.count >= summedShares {
+		l.ledger.sums[strings.Clone(l.name)] = new(l.sums)
+	}
+	l.firstMs, l.sums = 0, sums{}
 }
 
 // finish completes the ledger.

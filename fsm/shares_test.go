@@ -10,8 +10,7 @@ import (
 	"tally/fsm"
 )
 
-// TestRulesForShares applies each log at level 7 and at level 8. The results have the code of each
-// mutation, and then the counters. Every refused mutation is also retried.
+// TestRulesForShares applies each log at level 7 and at level 8.
 func TestRulesForShares(t *testing.T) {
 	take := func(id string, afterMs int64, key string, count int64) counter.Operation {
 		return held(id, afterMs, increase("g", by(key, count)))
@@ -66,23 +65,30 @@ func TestRulesForShares(t *testing.T) {
 		{"a game without points", log{do(0, best(counter.KeepHighest, 0)), do(1, best(counter.KeepHighest, 3)), do(2, best(counter.KeepHighest, 0))}, "ok ok ok [{a 3}]", ""},
 	} {
 		for level, want := range map[fsm.Level]string{7: c.level7, 8: cmp.Or(c.level8, c.level7)} {
-			n, got := newNode(t, fsm.Config{}), ""
-			n.apply(at(1, raise(level)))
-			for i, command := range c.log {
-				request := under(fmt.Sprint("key-", i), command)
-				applied := n.apply(request)
-				if applied.Err == nil {
-					got += "ok "
-				} else {
-					got += string(applied.Err.Code) + " "
-					wantApplied(t, c.name+": the retry", n.apply(request), replayOf(applied))
-				}
-			}
-			if got += fmt.Sprint(n.Read("g", nil).Counters); got != want {
+			if got := resultsOf(t, level, c.log); got != want {
 				t.Errorf("%s at level %d: got %s, want %s", c.name, level, got, want)
 			}
 		}
 	}
+}
+
+// resultsOf returns the code of each mutation, and then the counters of the group "g". Every refused
+// mutation is also retried.
+func resultsOf(t *testing.T, level fsm.Level, log []fsm.Command) (results string) {
+	t.Helper()
+	n := newNode(t, fsm.Config{})
+	n.apply(at(1, raise(level)))
+	for i, command := range log {
+		request := under(fmt.Sprint("key-", i), command)
+		applied := n.apply(request)
+		if applied.Err == nil {
+			results += "ok "
+		} else {
+			results += string(applied.Err.Code) + " "
+			wantApplied(t, "the retry", n.apply(request), replayOf(applied))
+		}
+	}
+	return results + fmt.Sprint(n.Read("g", nil).Counters)
 }
 
 // TestHoldsKeepTheirDeadlinesWhenTheLevelRises: only the next write under the ID unites them.

@@ -258,7 +258,7 @@ func (s *state) hasAll(m *counter.Mutation, timeMs int64) bool {
 			case o.Kind.Info().Contributes:
 				found = c.Value == 0 || s.contributions.get(n, o.Contributor).exists
 			case o.Hold != "":
-				found = s.holds.get(n, o.Hold).exists || s.confirmedUntil(o) > max(timeMs, s.timeMs) // that is refused
+				found = s.holds.get(n, o.Hold).exists || s.checkConfirmed(o, max(timeMs, s.timeMs)) != nil // that is refused
 			case o.Existing:
 				found = true // it is refused otherwise
 			}

@@ -120,11 +120,12 @@ func (m *Machine) stateUsage() inspect.State {
 	return inspect.State{Bytes: s.bytes(), RankingsBytes: s.rankings.bytes(), IDs: s.ids.usage()}
 }
 
-// usage describes the IDs. They are sorted by digest, so the first ones are a random sample.
+// usage describes the IDs. Those of one group are sorted by digest, so evenly spaced ones are a fair sample.
 func (t *ids) usage() inspect.IDs {
 	var sample []int64
-	for _, deadline := range t.entries.From(nil) {
-		if sample = append(sample, sorted.TimeAtStart(deadline)); len(sample) == idSampleMax {
+	for i, count := 0, min(t.entries.Len(), idSampleMax); i < count; i++ {
+		for _, deadline := range t.entries.FromRank(i * t.entries.Len() / count) {
+			sample = append(sample, sorted.TimeAtStart(deadline))
 			break
 		}
 	}

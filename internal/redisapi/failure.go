@@ -81,7 +81,7 @@ func inTermsOfRedis(failure *counter.Error) string {
 	case counter.OutOfBounds:
 		return fmt.Sprintf("the value is %d, and the change would cross a bound", failure.Value)
 	case counter.CounterInUse:
-		return "the value has open holds, or has contributions and would be reset to 0; nothing was changed; increment or decrement it instead; to discard its contributions, delete it and set it in one MULTI"
+		return "a value includes open holds or contributions, with which this command would give a wrong number; nothing was changed; increment or decrement the value instead, or wait until its holds have ended; to discard them all, delete the whole key and set it in one MULTI"
 	case counter.StateFull:
 		if strings.HasSuffix(failure.Detail, "--prefix-bytes-max") { // a quota's error suits Redis as it is
 			return failure.Detail

@@ -68,7 +68,29 @@ func (v *view) transfer(c change, from, to string, ifMissing error) error {
 		}
 		c.operations = append(c.operations, set)
 	}
-	return v.change(&c, nil)
+	before := len(v.draft.Operations)
+	for _, field := range source.Counters {
+		v.draft.Carry(counter.Name{Group: from, Key: field.Key}, counter.AspectUnshared)
+	}
+	err = v.change(&c, nil)
+	if len(v.draft.Operations) == before { // the target exists, so nothing is carried
+		v.draft.RollBack(before)
+	}
+	return err
+}
+
+// take tells the draft which values a command such as GETDEL deletes and reports. It may end
+// contributions, as any delete does, but must not report held amounts as final.
+func (v *view) take(c *change) {
+	if c.read == nil || len(c.operations) == 0 || c.operations[0].Kind != counter.Delete {
+		return
+	}
+	o := &c.operations[0]
+	for _, field := range v.draft.Read(o.Group, counter.AspectValues).Counters {
+		if o.All || slices.Contains(o.Keys, field.Key) {
+			v.draft.Carry(counter.Name{Group: o.Group, Key: field.Key}, counter.AspectUnheld)
+		}
+	}
 }
 
 // toNewKey returns the beginning of a transfer whose target must not exist.

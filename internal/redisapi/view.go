@@ -122,6 +122,7 @@ func (v *view) change(c *change, a []string) error {
 		v.out = c.appendUnmet(v.out, v.protocol, old)
 		return nil
 	}
+	v.take(c)
 	v.outcomes = v.outcomes[:0]
 	for _, o := range c.operations {
 		outcome, err := v.apply(o, c.whole)
@@ -175,13 +176,16 @@ func (v *view) use(group string, aspect counter.Aspect) (counter.Reading, error)
 // apply adds an operation to the draft, if the caller may make it. whole is as in change. An expiry
 // in the past deletes the key.
 func (v *view) apply(o counter.Operation, whole bool) (outcome counter.Outcome, _ error) {
-	// change.when has decided on these.
+	// change.when has decided on these. It does not see holds, so the state machine checks the bounds again.
+	bounds := o.Bounds
+	bounds.Clamp = false
 	o.Condition, o.Bounds, o.Expiry.Existing, o.Expiry.IfNone = counter.Condition{}, counter.Bounds{}, false, false
 	found, err := v.intend(&o, whole)
 	switch {
 	case err != nil:
 	case o.Expiry.Rule == counter.ExpireAt && o.Expiry.Ms <= v.nowMs():
 		if o.Expiry = (counter.Expiry{}); !whole { // the reply has the new value
+			o.Bounds = bounds
 			outcome, err = v.apply(o, false)
 		}
 		_, refusal := v.apply(deletion(o.Group), false)
@@ -202,6 +206,7 @@ func (v *view) apply(o counter.Operation, whole bool) (outcome counter.Outcome, 
 	if err != nil {
 		return outcome, err
 	}
+	o.Bounds = bounds
 	outcome, refusal := v.draft.Apply(o)
 	if refusal != nil {
 		return outcome, refusal

@@ -255,6 +255,8 @@ func (r *Runner) takeTurn(j *job, done *run) *attempt {
 	for _, g := range done.Groups {
 		m.Decision.Premises = append(m.Decision.Premises, counter.Premise{Group: g.Before.Group, Aspect: g.Aspect, Digest: g.Before.Digest(g.Aspect)})
 	}
+	// These come last, because they are final only if the program has read the right values.
+	m.Decision.Premises = append(m.Decision.Premises, done.Carried...)
 	a := r.propose(j, m)
 	a.reply = done.reply
 	r.mu.Lock()
@@ -273,7 +275,8 @@ func (r *Runner) takeTurn(j *job, done *run) *attempt {
 func (r *Runner) execute(j *job, urgent bool) *run {
 	machine := r.Raft.Machine
 	began := machine.AppliedIndex()
-	one := &run{Draft: draft.Draft{NowMs: r.Clock.NowMs(machine.TimeMs()), Urgent: urgent}}
+	level, _ := machine.ActiveLevel()
+	one := &run{Draft: draft.Draft{NowMs: r.Clock.NowMs(machine.TimeMs()), Urgent: urgent, GuardsShares: level >= fsm.LawsLevel}}
 	one.Source = func(group string) counter.Reading {
 		// In this order, because an effect stays pending until it is applied.
 		e := r.pendingOf(group)

@@ -51,15 +51,22 @@ type Draft struct {
 	// Urgent means that all other transactions wait for this run. A program that would take long gives
 	// up with counter.Overloaded, and runs again without Urgent.
 	Urgent bool
+	// GuardsShares means that the cluster's level lets the state machine check what a program cannot see:
+	// the premises of Carry, and bounds beside holds.
+	GuardsShares bool
 	// Source returns all counters of a group. The draft does not change the result.
 	Source func(group string) counter.Reading
 
 	// Groups are those that the program has used, and Operations are its changes.
 	Groups     []*Group
 	Operations []counter.Operation
+	// Carried has the premises of Carry.
+	Carried []counter.Premise
 
 	byID map[string]*Group
 	undo []counter.Reading // for each operation, its group before it
+	// carriedAt has for each of Carried the number of operations before it.
+	carriedAt []int
 }
 
 // Group is a group that a program has used.
@@ -112,12 +119,15 @@ func withoutExpired(r counter.Reading, nowMs int64) counter.Reading {
 }
 
 // Apply adds an operation, and returns what the state machine will make of it. The operation is a
-// Set, an Increase, a Decrease or a Delete. Its only options are Inherit, ExpireNever, and ExpireAt
-// with a time in the future. The values in the outcome of an Increase by 0 must not be used.
+// Set, an Increase, a Decrease or a Delete. Its only options are Inherit, ExpireNever, ExpireAt
+// with a time in the future, and bounds that the new value does not cross. The values in the outcome of an Increase by 0 must not be used.
 func (d *Draft) Apply(o counter.Operation) (counter.Outcome, *counter.Error) {
 	aspect := counter.AspectShape
 	if o.Kind != counter.Set && slices.ContainsFunc(o.Counters, func(c counter.Counter) bool { return c.Value != 0 }) {
 		aspect = counter.AspectValues
+	}
+	if !d.GuardsShares {
+		o.Bounds = counter.Bounds{}
 	}
 	g := d.use(o.Group, aspect)
 	after := counter.Reading{Group: o.Group, Counters: slices.Clone(g.After.Counters), Expires: maps.Clone(g.After.Expires)}
@@ -139,7 +149,21 @@ func (d *Draft) Apply(o counter.Operation) (counter.Outcome, *counter.Error) {
 	return outcome, nil
 }
 
-// RollBack removes all but the first count operations. What the program has read stays a premise.
+// Carry says that the next operations rename, copy or take the value of a counter. The transaction then
+// fails if the counter has the shares that aspect excludes. A program cannot create shares, so a counter
+// that it has deleted before has none.
+func (d *Draft) Carry(n counter.Name, aspect counter.Aspect) {
+	wasDeleted := slices.ContainsFunc(d.Operations, func(o counter.Operation) bool {
+		return o.Kind == counter.Delete && o.Group == n.Group && (o.All || slices.Contains(o.Keys, n.Key))
+	})
+	if d.GuardsShares && !wasDeleted {
+		d.Carried = append(d.Carried, counter.Premise{Group: n.Group, Aspect: aspect, Key: n.Key})
+		d.carriedAt = append(d.carriedAt, len(d.Operations))
+	}
+}
+
+// RollBack removes all but the first count operations, and the calls of Carry after them.
+// What the program has read stays a premise.
 func (d *Draft) RollBack(count int) {
 	for i := len(d.Operations) - 1; i >= count; i-- {
 		g := d.byID[d.Operations[i].Group]
@@ -147,6 +171,8 @@ func (d *Draft) RollBack(count int) {
 		g.Changes--
 	}
 	d.Operations, d.undo = d.Operations[:count], d.undo[:count]
+	kept, _ := slices.BinarySearch(d.carriedAt, count)
+	d.Carried, d.carriedAt = d.Carried[:kept], d.carriedAt[:kept]
 }
 
 func remove(r *counter.Reading, o *counter.Operation, outcome *counter.Outcome) {

@@ -88,6 +88,26 @@ func TestChargesFollowTheMemory(t *testing.T) {
 	}
 }
 
+func TestIDsAreChargedToTheirGroups(t *testing.T) {
+	for name, group := range map[string]func(i int) string{
+		"one group":   func(int) string { return "t:a:usage" },
+		"many groups": func(i int) string { return fmt.Sprint("t:a:post:", i) },
+		"long groups": func(i int) string { return fmt.Sprint("t:a:", i, strings.Repeat("g", 110)) },
+	} {
+		l := newLeader(map[string]uint64{"t:*:": 1 << 30})
+		l.load(t, 2000, func(i int) operations {
+			id := fmt.Sprint("id-", i)
+			if i%2 == 0 {
+				return operations{{Kind: counter.Once, Group: group(i), ID: id, Expiry: inAnHour}}
+			}
+			return operations{hold(group(i), "n", id), {Kind: counter.Confirm, Group: group(i), Hold: id}, deletion(group(i))}
+		})
+		if used, charge := int64(l.Bytes()), l.totals().Of("t:a:")[0].Bytes; charge < used*3/4 || charge > used {
+			t.Errorf("%s: %d bytes are charged as %d", name, used, charge)
+		}
+	}
+}
+
 // Withdrawals leave the pages of the maps as empty as they can be.
 func TestChargeAfterMostContributionsAreWithdrawn(t *testing.T) {
 	l := newLeader(map[string]uint64{"t:*:": 1 << 30})

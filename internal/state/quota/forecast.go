@@ -10,7 +10,6 @@ import (
 // that an entry is created, and that an entry is not removed.
 type prediction struct {
 	groups []*groupDraft // in the order of the operations
-	ids    int           // new deduplication IDs
 }
 
 // groupDraft is a group during a forecast.
@@ -38,14 +37,14 @@ func forecast(s State, claimed claims, m *counter.Mutation) (p prediction) {
 	byID := map[string]*groupDraft{}
 	for i := range m.Operations {
 		o := &m.Operations[i]
-		if o.Kind == counter.Once {
-			p.ids++
-			continue
-		}
 		g := byID[o.Group]
 		if g == nil {
 			g = newGroupDraft(s, o.Group, claimed[o.Group])
 			byID[o.Group], p.groups = g, append(p.groups, g)
+		}
+		if o.Kind == counter.Once {
+			g.growth++
+			continue
 		}
 		if !m.Independent || len(m.Operations) == 1 || cannotFail(o) { // the other operations would go ahead without it
 			g.removeFor(o)
@@ -70,7 +69,7 @@ func (p *prediction) removed() (claim Claim) {
 }
 
 func cannotFail(o *counter.Operation) bool {
-	return !o.Condition.Checked && (o.Kind == counter.Delete || o.Kind == counter.Release || o.Kind == counter.Withdraw)
+	return !o.Condition.Checked && (o.All || o.Kind == counter.Release || o.Kind == counter.Withdraw)
 }
 
 func newGroupDraft(s State, id string, claimed map[string]map[part]int) *groupDraft {

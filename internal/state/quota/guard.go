@@ -61,7 +61,7 @@ type Refusal struct {
 }
 
 // Guard decides on the leader whether a write fits. Where there is no room, a write must remove at
-// least as many counters, holds and contributions as it creates.
+// least as many counters, holds and contributions as it creates. A deduplication ID counts too.
 //
 // The state lacks the writes in flight, so a thousand concurrent writes could each delete the same
 // counter, and create another one. The guard therefore treats claimed entries as missing. The zero
@@ -145,7 +145,7 @@ func (w *write) judge(claimed claims) (Claim, *Refusal) {
 		return nil, refusal
 	}
 	totals, p := w.state.Totals(), forecast(w.state, claimed, w.mutation)
-	total, growth := p.ids, map[string]int{}
+	total, growth := 0, map[string]int{}
 	var b prefixBuffer
 	for _, g := range p.groups {
 		total += g.growth
@@ -172,7 +172,7 @@ func (w *write) mayCreate(claimed claims) bool {
 	var b prefixBuffer
 	for i := range w.mutation.Operations {
 		o := &w.mutation.Operations[i]
-		if !w.isStateFull && (o.Kind == counter.Once || len(w.state.Totals().full(b[:0], o.Group)) == 0) {
+		if !w.isStateFull && len(w.state.Totals().full(b[:0], o.Group)) == 0 {
 			continue
 		}
 		if claimed[o.Group] != nil || !w.hasAll(i) {
@@ -190,7 +190,7 @@ func (w *write) addsToOverfull() *Refusal {
 		o := &w.mutation.Operations[i]
 		for _, prefix := range totals.full(b[:0], o.Group) {
 			a := totals.nearlyFull[prefix]
-			if IsOverfull(uint64(a.bytes), uint64(a.bytesMax)) && o.Kind != counter.Once && !w.hasAll(i) {
+			if IsOverfull(uint64(a.bytes), uint64(a.bytesMax)) && !w.hasAll(i) {
 				return &Refusal{Prefix: prefix, BytesMax: a.bytesMax, IsOverfull: true}
 			}
 		}

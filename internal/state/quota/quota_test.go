@@ -144,7 +144,7 @@ func TestAFullPrefixRefusesOnlyAdditions(t *testing.T) {
 		"a hold that exists":          {operations{hold("cart")}, ""},
 		"a delete":                    {operations{{Kind: counter.Delete, Group: "t:a:1", All: true}}, ""},
 		"an addition elsewhere":       {operations{increase("t:a:0", "n"), increase("t:ab:0", "n")}, ""},
-		"a new ID":                    {operations{once("new"), increase("t:a:0", "n")}, ""},
+		"a new ID":                    {operations{once("new"), increase("t:a:0", "n")}, counter.StateFull},
 		"an addition with a known ID": {operations{once("known"), increase("t:a:new", "n")}, counter.AlreadyApplied},
 	} {
 		run(t, map[string]uint64{"t:*:": 4096}, func(t *testing.T, l *leader) {
