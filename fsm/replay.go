@@ -29,7 +29,7 @@ import (
 //	                     8 out_of_bounds of a contribution; level 6: 9 already_applied,
 //	                     10 invalid_request of a once whose time has passed; level 7: 11 condition_failed;
 //	                     level 8: 12 invalid_request of a stale deadline, 13 hold_confirmed, 14 counter_in_use,
-//	                     15 invalid_request of a best score of 0
+//	                     15 invalid_request of a best score of 0; level 9: 16 out_of_bounds after a release of holds
 //	operation uvarint    index of the refused operation
 //	counter uvarint      index of the refused counter in the operation
 //	found varint         out_of_range, out_of_bounds: the value that the counter or contribution had,
@@ -38,7 +38,7 @@ import (
 //	                     counter_not_found: how many counters the group had;
 //	                     of a once: the deadline of the ID; condition_failed: the value that was tested;
 //	                     of a stale deadline: log time; hold_confirmed: the deadline of the ID;
-//	                     counter_in_use: the number of holds
+//	                     counter_in_use: the number of holds; 0 for contributions and for a delete
 //	key text             only for condition_failed, because a require of all counters names none
 //	expiry uvarint       level 8, only with flagExpires: when the counter that was out of bounds expires
 
@@ -67,6 +67,8 @@ func (r *refusal) explainOperation(o *counter.Operation) *counter.Error {
 	switch asked := o.Condition.ModRevision(); {
 	case r.code == staleDeadline:
 		return arithmetic.StaleDeadline(o, r.found)
+	case r.code == counter.HoldConfirmed:
+		return r.explainConfirmed(o)
 	case r.code != counter.RevisionMismatch, o.Kind == counter.Require: // it reports a mismatch as its own failure
 		return families[o.Kind].explain(r, o)
 	case r.found == 0:
@@ -105,6 +107,7 @@ var refusalCodes = [...]counter.Code{
 	13: counter.HoldConfirmed,
 	14: counter.CounterInUse,
 	15: zeroIsBest,
+	16: heldOutOfBounds,
 }
 
 func (r *refusal) append(dst []byte) []byte {
@@ -219,7 +222,8 @@ func (r *reader) refusal(m *counter.Mutation) refusal {
 		r.Failf("operation %d ends no hold, but was refused for a missing one", operation)
 		return refusal{}
 	}
-	if found.code == counter.RevisionMismatch || found.code == counter.HoldNotFound || m.Operations[operation].Kind.Info().Guards {
+	if kind := m.Operations[operation].Kind; found.code == counter.RevisionMismatch || found.code == counter.HoldNotFound ||
+		found.code == counter.HoldConfirmed || kind == counter.Delete || kind.Info().Guards {
 		return found
 	}
 	if counters := len(m.Operations[operation].Counters); at >= uint64(counters) {

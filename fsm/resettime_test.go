@@ -55,7 +55,8 @@ func TestResetTimeFreesConfirmedIDs(t *testing.T) {
 		old := newestNode(t, fsm.Config{})
 		nowMs := old.time
 		take := func(id string, ttlMs int64) counter.Operation { return held(id, ttlMs, increase("g", by("a", 1))) }
-		old.apply(at(nowMs+yearMs-1, mutation(take("paid", hourMs), confirm("g", "paid"), take("reused", 1), confirm("g", "reused"))))
+		old.apply(at(nowMs+yearMs-10*minuteMs, mutation(take("reused", 1), confirm("g", "reused"))))
+		old.apply(at(nowMs+yearMs-1, mutation(take("paid", hourMs), confirm("g", "paid"))))
 		old.apply(at(nowMs+yearMs, mutation(take("reused", hourMs))))
 		n, _, _ := resetTime(t, old, nowMs, keep)
 
