@@ -19,7 +19,11 @@ const tokenSecret = "a secret of forty-eight bytes that nobody else has"
 // withTokens authenticates callers by tokens.
 func withTokens(t testing.TB) func(*httpapi.Config) {
 	t.Helper()
-	verifier, err := identity.NewVerifier(identity.Config{Keys: []identity.Key{tokenKey(t)}})
+	rules, err := identity.ParseRules([]byte(`- {groups: ["*"], may: [read, watch, increase, decrease, set, delete, contributors], max: 1000}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	verifier, err := identity.NewVerifier(identity.Config{Keys: []identity.Key{tokenKey(t)}, Rules: rules})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,18 +39,10 @@ func tokenKey(t testing.TB) identity.Key {
 	return key
 }
 
-// allGroupsFor returns the claim "groups" with which a role may use all groups on a node without rules.
-func allGroupsFor(role identity.Role) []string {
-	if role == identity.RoleUser {
-		return []string{"*"}
-	}
-	return nil
-}
-
 // mint returns an Authorization header for a user with a role.
 func mint(t testing.TB, user string, role identity.Role, expires time.Time) string {
 	t.Helper()
-	token, err := identity.Mint(tokenKey(t), identity.Claims{User: user, Role: role, Groups: allGroupsFor(role), Issued: time.Now().Add(-time.Minute), Expires: expires})
+	token, err := identity.Mint(tokenKey(t), identity.Claims{User: user, Role: role, Issued: time.Now().Add(-time.Minute), Expires: expires})
 	if err != nil {
 		t.Fatal(err)
 	}

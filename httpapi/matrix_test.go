@@ -21,10 +21,14 @@ import (
 // leader and on a follower, which forwards allowed requests. Callers without permission
 // get an error, and nothing reaches the log.
 func TestEveryRouteAsksForItsRole(t *testing.T) {
-	callers := kindsOfCallers(t)
+	callers, rules := kindsOfCallers(t), filepath.Join(t.TempDir(), "rules")
+	const all = `[{groups: ["*"], keys: [a], may: [increase, decrease, set, contribute], max: 1000}, {groups: ["*"], may: [read, watch, delete, contributors]}]`
+	if err := os.WriteFile(rules, []byte(all), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	options := clustertest.Options{
 		Configure: func(c *server.Config) {
-			c.Identity, c.JWTSecretFile = server.IdentityJWT, secretFile(t)
+			c.Identity, c.JWTSecretFile, c.UserRulesFile = server.IdentityJWT, secretFile(t), rules
 			c.MetricsFor = server.MetricsForAdmins
 			c.UserMutationsMax, c.UserReadsMax = 0, 0 // the call limit has tests of its own
 		},
@@ -67,7 +71,7 @@ type kind struct {
 func kindsOfCallers(t *testing.T) map[string]kind {
 	t.Helper()
 	token := func(key identity.Key, role identity.Role, issued time.Time) string {
-		text, err := identity.Mint(key, identity.Claims{User: string(role), Role: role, Groups: allGroupsFor(role), Issued: issued, Expires: issued.Add(24 * time.Hour)})
+		text, err := identity.Mint(key, identity.Claims{User: string(role), Role: role, Issued: issued, Expires: issued.Add(24 * time.Hour)})
 		if err != nil {
 			t.Fatal(err)
 		}

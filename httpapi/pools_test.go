@@ -128,8 +128,7 @@ func TestHigherClassesKeepAReserve(t *testing.T) {
 	const visitor = identity.Role("")
 	defaults := func(*server.Config) {}
 	fewWatchers := func(c *server.Config) { c.MaxWatchers = 8 }
-	// Under rules, users have no transactions.
-	redis := func(c *server.Config) { c.RedisAddr, c.UserRulesFile, c.GuestSecretFile = "n1:6381", "", "" }
+	redis := func(c *server.Config) { c.RedisAddr = "n1:6381" }
 	for _, pool := range []struct {
 		name                      string
 		configure                 func(*server.Config)
@@ -143,7 +142,7 @@ func TestHigherClassesKeepAReserve(t *testing.T) {
 		{"connections of streams", defaults, 8, "server:80", claimant.watches, 8, 2, 2},
 		{"connections of sockets", defaults, 8, "server:80", claimant.subscribes, 8, 2, 2},
 		{"request bodies", defaults, 0, "server:80", func(c claimant) bool { return c.uploads(600_000) }, 64, 16, 16},
-		{"Redis transactions", redis, 0, "n1:6381", claimant.opensTransaction, 0, 63, 15},
+		{"Redis transactions", redis, 0, "n1:6381", claimant.opensTransaction, 0, 0, 63}, // users cannot read in a transaction
 	} {
 		t.Run(pool.name, func(t *testing.T) {
 			onSharedNode(t, pool.configure, pool.connectionsMax, func(t *testing.T, connect func(identity.Role, string) claimant) {

@@ -29,16 +29,18 @@ type audited struct {
 
 func runAudited(t *testing.T, nodes int, scenario func(t *testing.T, c audited)) {
 	dir := t.TempDir()
-	secret := filepath.Join(dir, "secret")
+	secret, rules := filepath.Join(dir, "secret"), filepath.Join(dir, "rules")
 	c := audited{t: t, revoked: filepath.Join(dir, "revoked.yaml")}
 	c.write(secret, strings.Repeat("s", identity.SecretBytesMin))
 	c.write(c.revoked, "")
+	c.write(rules, `- {groups: ["*"], may: [read, watch, increase], max: 1}`)
 	var err error
 	if c.key, err = identity.ReadSecret(secret); err != nil {
 		t.Fatal(err)
 	}
 	options := clustertest.Options{Nodes: nodes, Configure: func(config *server.Config) {
 		config.RedisAddr, config.Identity, config.JWTSecretFile = config.NodeID+":6381", server.IdentityJWT, secret
+		config.UserRulesFile = rules
 		config.RevokedTokensFile, config.TrustedProxies = c.revoked, []string{"192.0.2.1"} // as in httptest
 	}}
 	options.Header = bearer(c.token("root", identity.RoleAdmin, time.Unix(0, 0)))
@@ -56,9 +58,6 @@ func (c audited) write(path, text string) {
 
 func (c audited) token(user string, role identity.Role, issued time.Time) string {
 	claims := identity.Claims{User: user, Role: role, Issued: issued, Expires: time.Now().Add(time.Hour)}
-	if role == identity.RoleUser {
-		claims.Groups = []string{"*"}
-	}
 	token, err := identity.Mint(c.key, claims)
 	if err != nil {
 		c.t.Fatal(err)

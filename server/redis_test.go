@@ -21,12 +21,16 @@ func TestPipelinedReadsCountAsLinearizable(t *testing.T) {
 	if err := os.WriteFile(secret, []byte(strings.Repeat("s", identity.SecretBytesMin)), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	rules := filepath.Join(t.TempDir(), "rules")
+	if err := os.WriteFile(rules, []byte(`- {groups: ["*"], may: [read]}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	key, err := identity.ReadSecret(secret)
 	if err != nil {
 		t.Fatal(err)
 	}
-	mint := func(role identity.Role, groups ...string) string { // virtual time begins in 2000
-		token, err := identity.Mint(key, identity.Claims{User: "ann", Role: role, Groups: groups, Issued: time.Unix(0, 0), Expires: time.Now()})
+	mint := func(role identity.Role) string { // virtual time begins in 2000
+		token, err := identity.Mint(key, identity.Claims{User: "ann", Role: role, Issued: time.Unix(0, 0), Expires: time.Now()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -34,9 +38,10 @@ func TestPipelinedReadsCountAsLinearizable(t *testing.T) {
 	}
 	options := clustertest.Options{Nodes: 1, Configure: func(c *server.Config) {
 		c.RedisAddr, c.Identity, c.JWTSecretFile, c.UserReadsMax = "n1:6381", server.IdentityJWT, secret, 2
+		c.UserRulesFile = rules
 	}}
 	options.Header = map[string]string{"Authorization": "Bearer " + mint(identity.RoleAdmin)}
-	token := mint(identity.RoleUser, "*")
+	token := mint(identity.RoleUser)
 	clustertest.Run(t, options, func(t *testing.T, c *clustertest.Cluster) {
 		conn, err := c.Network().Host("client").Dial(t.Context(), "n1:6381")
 		if err != nil {

@@ -130,6 +130,9 @@ func openJWTNode(ts *testscript.TestScript, _ bool, args []string) {
 	config.HTTPAddr, config.PeerAddr = "127.0.0.1:0", "127.0.0.1:0"
 	config.Identity = server.IdentityJWT
 	config.JWTSecretFile = ts.MkAbs(args[0])
+	if len(args) > 1 {
+		config.UserRulesFile = ts.MkAbs(args[1])
+	}
 	config.Fatal = func(err error) { panic(err) }
 	n, err := server.Open(config)
 	ts.Check(err)

@@ -387,8 +387,9 @@ func TestProgramsAreCheckedAgainstTheToken(t *testing.T) {
 	}, func(t *testing.T, cluster *clustertest.Cluster) {
 		c := connect(t, cluster, follower(cluster))
 		c.expect("AUTH "+mint(identity.Claims{Role: identity.RoleUser, Groups: []string{"*"}}), "OK")
-		c.check(c.call("EVAL", "return 1", "0"), "-NOPERM rate-limited callers may not run scripts...")
-		c.expect("SCRIPT FLUSH\nGETSET k 1\nDBSIZE", "-NOPERM ... | null | -NOPERM ...")
+		c.check(c.call("EVAL", "return 1", "0"), "-NOPERM users under rules may only read...")
+		c.expect("SCRIPT FLUSH\nGETSET k 1\nDBSIZE", "-NOPERM ... | -NOPERM ... | -NOPERM ...")
+		c.expect("AUTH "+mint(identity.Claims{Role: identity.RoleService})+"\nGETSET k 1", "OK | null")
 		for _, claims := range []identity.Claims{
 			{Role: identity.RoleUser, Groups: []string{"*"}}, {Role: identity.RoleService, Groups: []string{"rl:*"}}, {Role: identity.RoleService, May: []identity.Verb{identity.List}},
 		} {
@@ -414,12 +415,12 @@ func TestProgramsAreCheckedAgainstTheToken(t *testing.T) {
 		c.expect("AUTH "+mint(identity.Claims{Role: identity.RoleService, May: []identity.Verb{identity.Decrease}}), "OK")
 		c.expect("INCREX k BYINT -2 LBOUND 0 SATURATE\nINCREX k BYINT -2 LBOUND 0 SATURATE\nSET k 9", "[0 -1] | [0 0] | -NOPERM ...")
 
-		// Only a caller that may write can store a reply, and a user only a limited number of large ones.
+		// Only a caller that may write can store a reply.
 		once := func(id string, echoed int, command ...string) string {
 			c.send([]string{"MULTI"}, []string{"ECHO", strings.Repeat("x", echoed)}, command)
 			return c.call("TALLY.ONCE", id, "EXEC")
 		}
-		for _, reader := range []identity.Claims{{Role: identity.RoleUser, May: []identity.Verb{identity.Read}}, {Role: identity.RoleService, Groups: []string{}}} {
+		for _, reader := range []identity.Claims{{Role: identity.RoleService, May: []identity.Verb{identity.Read}}, {Role: identity.RoleService, Groups: []string{}}} {
 			c.expect("AUTH "+mint(reader), "OK")
 			id := newUUIDv7()
 			for _, command := range []string{"HRANDFIELD", "GETDEL", "HRANDFIELD"} { // a stored key would refuse another command
@@ -428,18 +429,8 @@ func TestProgramsAreCheckedAgainstTheToken(t *testing.T) {
 				}
 			}
 		}
-		c.expect("AUTH "+mint(identity.Claims{Role: identity.RoleUser, Groups: []string{"*"}}), "OK")
-		first := newUUIDv7()
-		c.check(once(first, 60_000, "INCR", "n"), `["xxx..." 1]`)
-		for n := 2; n <= 25; n++ { // each takes about 52,200 bytes of the allowance
-			time.Sleep(400 * time.Millisecond) // for the rate limit
-			c.check(once(newUUIDv7(), 65_000, "INCR", "n"), fmt.Sprintf(`["xxx..." %d]`, n))
-		}
-		c.check(once(newUUIDv7(), 60_000, "INCR", "n"), "-... too many large replies to TALLY.ONCE; nothing was changed...")
-		c.check(once(first, 60_000, "INCR", "n"), `["xxx..." 1]`)
-		c.check(once(newUUIDv7(), 12_000, "INCR", "n"), `["xxx..." 26]`)
 		c.expect("AUTH "+mint(identity.Claims{Role: identity.RoleService}), "OK")
-		c.check(once(newUUIDv7(), 60_000, "INCR", "n"), `["xxx..." 27]`)
+		c.check(once(newUUIDv7(), 60_000, "INCR", "n"), `["xxx..." 1]`)
 	})
 }
 

@@ -23,11 +23,6 @@ const (
 	// have at most onceReplyBytesMax.
 	onceReplyBytes    = 4 << 10
 	onceReplyBytesMax = 64 << 10
-	// A rate-limited user's reply may always take as much of the idempotency table as the result of a
-	// batch: operationResultBytes for each operation that the user may send, but for at least
-	// userOperationsMin. The rest of a longer reply is charged to the user's allowance.
-	operationResultBytes = 32 * counter.GroupCountersMax
-	userOperationsMin    = 20
 )
 
 // program is a list of commands that the leader executes as one transaction. It is sent as:
@@ -104,7 +99,6 @@ type Engine struct {
 	scripts      script.Cache
 	runner       *script.Runner
 	unsupported  unsupported
-	allowances   allowances
 }
 
 // NewEngine returns an engine. authenticate is as in Config.
@@ -128,22 +122,9 @@ func (e *Engine) Interpret(t *draft.Transaction) (draft.Program, *counter.Error)
 	if t.IdempotencyKey != "" {
 		replyBytesMax = min(onceReplyBytesMax, onceReplyBytes+len(t.Program))
 	}
-	covered := replyBytesMax // a longer reply needs the user's allowance
-	if t.IdempotencyKey != "" && caller.UnderLimit() {
-		covered = operationResultBytes * max(userOperationsMin, e.service.OperationsMax(caller))
-	}
 	return func(ctx context.Context, d *draft.Draft) ([]byte, *counter.Error) {
 		v := &view{protocol: p.protocol, ctx: ctx, engine: e, draft: d, caller: caller, database: p.database}
-		reply, refusal := p.run(v, replyBytesMax)
-		if len(reply) <= covered {
-			return reply, refusal
-		}
-		refusal = e.allowances.take(caller.Principal.User, len(reply)-covered)
-		if refusal != nil {
-			return nil, refusal
-		}
-		covered = len(reply) // the program runs again after a conflict, but only one reply is stored
-		return reply, nil
+		return p.run(v, replyBytesMax)
 	}, nil
 }
 

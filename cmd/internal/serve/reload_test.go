@@ -33,7 +33,7 @@ func bearer(t *testing.T, secret string) http.Header {
 	if err != nil {
 		t.Fatal(err)
 	}
-	token, err := identity.Mint(key, identity.Claims{User: "ann", Role: identity.RoleUser, Groups: []string{"*"}, Issued: time.Now(), Expires: time.Now().Add(time.Hour)})
+	token, err := identity.Mint(key, identity.Claims{User: "ann", Role: identity.RoleUser, Issued: time.Now(), Expires: time.Now().Add(time.Hour)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,9 @@ func TestHangupReloads(t *testing.T) {
 	secret, config := filepath.Join(dir, "secret"), filepath.Join(dir, "tally.yaml")
 	write(t, secret, old)
 	write(t, config, "log-level: info\n")
-	p := start(t, append(onFreePorts(t), "--identity=jwt", "--jwt-secret-file="+secret, "--config="+config)...)
+	rules := filepath.Join(dir, "rules")
+	write(t, rules, "- {groups: [g], may: [read, watch]}")
+	p := start(t, append(onFreePorts(t), "--identity=jwt", "--jwt-secret-file="+secret, "--user-rules-file="+rules, "--config="+config)...)
 	base, _, _ := strings.Cut(p.urls[0], "/v1/")
 	allowed := func(secret string) bool {
 		return !strings.Contains(get(t, base+"/v1/groups/g/counters", bearer(t, secret)), "unauthenticated")

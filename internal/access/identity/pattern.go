@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,6 +14,9 @@ import (
 // userPlaceholder stands for the user in the patterns of groups.
 const userPlaceholder = "{sub}"
 
+// anyName is in no pattern, so only a * or another placeholder matches it.
+const anyName = "\x00"
+
 // groupPattern is a pattern of a rule, or of the claim "groups".
 type groupPattern struct {
 	text     string
@@ -23,6 +27,9 @@ type groupPattern struct {
 	separators string
 	// splitsGuests means that the text before {sub} could match the prefix of a guest's name.
 	splitsGuests bool
+	// between is set if the pattern is one of a pair that gives a group to both users that it names.
+	// It is the separator between the two names, which * then does not match.
+	between string
 }
 
 func newGroupPattern(text string) *groupPattern {
@@ -36,10 +43,18 @@ func (g *groupPattern) grants(user string, groups scope) bool {
 
 // matches is grants without regard to the separators.
 func (g *groupPattern) matches(user string, groups scope) bool {
+	if g.between != "" && (groups.prefix || !g.hasTwoNames(groups.group)) {
+		return false
+	}
 	if g.personal {
 		return groups.matches(g.pattern.With(userPlaceholder, user))
 	}
 	return groups.matches(g.pattern)
+}
+
+// hasTwoNames reports whether a text has as many separators as g, which is one of a pair.
+func (g *groupPattern) hasTwoNames(text string) bool {
+	return strings.Count(text, g.between) == strings.Count(g.text, g.between)
 }
 
 // excludes reports whether the name could be confused with another. The names of guests contain a
@@ -66,8 +81,34 @@ func checkName(patterns []*groupPattern, user string, groups scope) *counter.Err
 
 // includes reports whether g matches every group that other matches for the same user.
 func (g *groupPattern) includes(other *groupPattern) bool {
-	const user = "\x00" // no pattern contains this, so only a * or another placeholder matches it
-	return g.pattern.With(userPlaceholder, user).Match(strings.ReplaceAll(other.text, userPlaceholder, user))
+	if g.between != "" && other.text != g.text && (strings.Contains(other.text, "*") || !g.hasTwoNames(other.text)) {
+		return false
+	}
+	return g.pattern.With(userPlaceholder, anyName).Match(strings.ReplaceAll(other.text, userPlaceholder, anyName))
+}
+
+// isAnchored reports whether the pattern begins with fixed text, and has a separator before the name.
+// Otherwise, users would choose the beginning of their groups' IDs by choosing their names.
+func (g *groupPattern) isAnchored() bool {
+	before, _ := g.sides()
+	return !g.personal || before != "" && before[0] != '*' && isSeparator(lastCharacter(before))
+}
+
+// isCapturable reports whether g reaches groups of common for some names, but not for all. For example,
+// "room:{sub}" gives "room:lobby" to the user lobby, whereas "room:*" has a group of every user.
+func (g *groupPattern) isCapturable(common *groupPattern) bool {
+	return g.personal && !common.personal && g.overlaps(common) &&
+		!newGroupPattern(strings.ReplaceAll(g.text, userPlaceholder, anyName)).overlaps(common)
+}
+
+// pairSeparator returns the separator if g and second are like "dm:{sub}:*" and "dm:*:{sub}", else "".
+func (g *groupPattern) pairSeparator(second *groupPattern) string {
+	start, after, _ := strings.Cut(g.text, userPlaceholder)
+	separator := firstCharacter(after)
+	if isSeparator(separator) && after == separator+"*" && !strings.Contains(start, "*") && second.text == start+"*"+separator+userPlaceholder {
+		return separator
+	}
+	return ""
 }
 
 // overlaps reports whether some group matches both patterns, for any users.
@@ -80,8 +121,14 @@ func (g *groupPattern) overlaps(other *groupPattern) bool {
 }
 
 // separateUsers adds to a and b the separators without which they could give one group to two users.
-// It returns an error if no separators can prevent that.
+// It returns an error if no separators can prevent that. A pair gives a group to two users on purpose.
 func separateUsers(a, b *groupPattern) error {
+	if separator := cmp.Or(a.pairSeparator(b), b.pairSeparator(a)); separator != "" {
+		a.between, b.between = separator, separator
+		a.addSeparator(separator)
+		b.addSeparator(separator)
+		return nil
+	}
 	aBefore, aAfter := a.sides()
 	bBefore, bAfter := b.sides()
 	if !canOverlap(aBefore+"*"+aAfter, bBefore+"*"+bAfter) {
@@ -130,6 +177,10 @@ func canOverlap(a, b string) bool {
 	bStart, bEnd := b[:strings.Index(b, "*")], b[strings.LastIndex(b, "*")+1:]
 	return (strings.HasPrefix(aStart, bStart) || strings.HasPrefix(bStart, aStart)) &&
 		(strings.HasSuffix(aEnd, bEnd) || strings.HasSuffix(bEnd, aEnd))
+}
+
+func isSeparator(character string) bool {
+	return character != "" && character != "*" && !hasLetterOrDigit(character)
 }
 
 func hasLetterOrDigit(text string) bool {

@@ -35,14 +35,30 @@ func TestEachPersonalGroupHasOneOwner(t *testing.T) {
 	} {
 		list := strings.Fields(patterns)
 		for _, name := range names {
-			underRules := ruled(t, readRule(list), jwt.MapClaims{"sub": name})
-			withClaim := principal(t, jwt.MapClaims{"sub": name, "groups": list})
+			callers := []identity.Principal{ruled(t, readsAll, jwt.MapClaims{"sub": name, "groups": list})}
+			if !strings.HasPrefix(patterns, "{sub}") { // only a claim may begin with the name
+				callers = append(callers, ruled(t, readRule(list), jwt.MapClaims{"sub": name}))
+			}
 			for group, owner := range owners {
-				for _, p := range []identity.Principal{underRules, withClaim} {
+				for _, p := range callers {
 					if err := p.CheckGroup(identity.Read, group); (err == nil) != (name == owner) {
 						t.Errorf("with %s, %s reads %s: %v", patterns, name, group, err)
 					}
 				}
+			}
+		}
+	}
+}
+
+func TestGroupOfTwoUsers(t *testing.T) {
+	list := []string{"dm:{sub}:*", "dm:*:{sub}"}
+	for _, name := range []string{"ann", "bob", "cy", "draft", "ann:bob", "bob:draft"} {
+		for _, p := range []identity.Principal{ruled(t, readRule(list), jwt.MapClaims{"sub": name}), ruled(t, readsAll, jwt.MapClaims{"sub": name, "groups": list})} {
+			if err := p.CheckGroup(identity.Read, "dm:ann:bob"); (err == nil) != (name == "ann" || name == "bob") {
+				t.Errorf("%s reads the chat of ann and bob: %v", name, err)
+			}
+			if p.CheckGroup(identity.Read, "dm:ann:bob:draft") == nil || p.CheckPrefix(identity.Read, "dm:"+name+":") == nil {
+				t.Errorf("%s reads a group with three names", name)
 			}
 		}
 	}

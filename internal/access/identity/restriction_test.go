@@ -13,6 +13,9 @@ import (
 	"tally/internal/access/identity"
 )
 
+// readsAll leaves it to the claims which groups a user reads.
+const readsAll = `- {groups: ["*"], may: [read], claimed: true}`
+
 // principal returns the caller with these claims.
 func principal(t *testing.T, c jwt.MapClaims) identity.Principal {
 	t.Helper()
@@ -40,7 +43,7 @@ func TestTokensForSomeGroups(t *testing.T) {
 		{"a*b", []string{"user:{sub}:*"}, []string{"user:a*b:1"}, []string{"user:aXb:1", "user:ab:1"}},
 		{"{sub}", []string{"user:{sub}"}, []string{"user:{sub}"}, []string{"user:ann"}},
 	} {
-		p := principal(t, jwt.MapClaims{"sub": c.user, "groups": c.groups})
+		p := ruled(t, readsAll, jwt.MapClaims{"sub": c.user, "groups": c.groups})
 		for _, group := range c.allowed {
 			if err := p.CheckGroup(identity.Read, group); err != nil {
 				t.Errorf("%s with %v: %v", c.user, c.groups, err)
@@ -200,7 +203,7 @@ func TestUnclearRestrictionsAreRefused(t *testing.T) {
 }
 
 func TestMintedRestrictions(t *testing.T) {
-	c := identity.Claims{User: "ann", Issued: now, Expires: now.Add(time.Hour), Groups: []string{"room:{sub}"}, May: []identity.Verb{identity.Read}}
+	c := identity.Claims{User: "ann", Role: identity.RoleService, Issued: now, Expires: now.Add(time.Hour), Groups: []string{"room:{sub}"}, May: []identity.Verb{identity.Read}}
 	token, err := identity.Mint(secret(t), c)
 	if err != nil {
 		t.Fatal(err)

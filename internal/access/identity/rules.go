@@ -15,7 +15,7 @@ import (
 // nothing.
 type Rules struct{ list []rule }
 
-// noRules applies on a node without rules, to the users whose tokens grant nothing themselves.
+// noRules applies to the users of a node without rules.
 var noRules = new(Rules)
 
 // audience is a set of the sorts of callers that rules tell apart.
@@ -50,6 +50,8 @@ type rule struct {
 	groups []*groupPattern
 	keys   []string // nil for all
 	may    []Verb
+	// claimed means that the rule is only for tokens with the claim "groups", which then narrows it.
+	claimed bool
 
 	max       int64
 	ttl       counter.Expiry
@@ -85,7 +87,7 @@ func (s scope) matches(pattern counter.Pattern) bool {
 
 // covers reports whether the rule allows a caller the verb for some keys of the groups.
 func (r *rule) covers(p *Principal, verb Verb, groups scope) bool {
-	return r.allows(cmp.Or(p.visitor, users), verb) && p.isGranted(r.groups, groups)
+	return r.allows(cmp.Or(p.visitor, users), verb) && (!r.claimed || p.claimsGroups()) && p.isGranted(r.groups, groups)
 }
 
 // allows reports whether the rule gives the verb to one of these callers, for some counters.
@@ -127,40 +129,48 @@ func (p Principal) missingRule(verb Verb, groups scope, key string, amount uint6
 	who := cmp.Or(p.visitor, users)
 	for i := range p.rules.list {
 		r := &p.rules.list[i]
-		if !r.allows(who, verb) || !r.hasKey(key) {
-			continue
-		}
-		if err := checkName(r.groups, p.User, groups); err != nil {
-			return err
+		switch {
+		case !r.allows(who, verb):
+		case verb == Contribute && r.exclusive && r.covers(&p, verb, groups): // a new rule would allow a second vote
+			return insufficient("no rule allows this; if %q is one of the choices, add it to the keys in line %d of --user-rules-file", key, r.line)
+		case !r.hasKey(key):
+		case r.claimed && p.isGranted(r.groups, groups):
+			return insufficient(`the rule in line %d of --user-rules-file is only for tokens with the claim "groups"; get a token that has it`, r.line)
+		default:
+			if err := checkName(r.groups, p.User, groups); err != nil {
+				return err
+			}
 		}
 	}
-	missing := ruleText(verb, groups.forAnyUser(p.User), key, min(amount, math.MaxInt64), who)
+	missing := rule{who: who, groups: []*groupPattern{groups.forAnyUser(p.User)}, max: int64(min(max(amount, 1), math.MaxInt64)), claimed: p.claimsGroups()}
 	switch {
+	case !missing.groups[0].isAnchored():
+		return insufficient(`no rule allows this; for a group of one user, choose an ID that begins with fixed text, and add a rule with a pattern such as "user:{sub}" to --user-rules-file`)
 	case p.IsAnonymous():
-		return refuse("no rule allows this without a token; send one, or add to --user-rules-file %s", missing)
+		return refuse("no rule allows this without a token; send one, or add to --user-rules-file %s", missing.text(verb, key))
 	case p.rules == noRules && !p.OfProvider && !p.IsVisitor():
-		return insufficient(`no rule allows this, and the token has neither the claim "groups" nor "may"; add them, use role service for a backend, or start the nodes with a --user-rules-file that has %s`, missing)
+		return insufficient("no rule allows this; use role service for a backend, or start the nodes with a --user-rules-file that has %s", missing.text(verb, key))
 	}
-	return insufficient("no rule allows this; --user-rules-file would need %s", missing)
+	return insufficient("no rule allows this; --user-rules-file would need %s", missing.text(verb, key))
 }
 
-// forAnyUser puts the placeholder where the user's name is a part of the group's ID. A rule with the
-// name itself would give that group to all users.
-func (s scope) forAnyUser(user string) scope {
+// forAnyUser returns a pattern for s, with the placeholder where the user's name is a part of the
+// group's ID. A rule with the name itself would give that group to all users.
+func (s scope) forAnyUser(user string) *groupPattern {
 	before, after, found := strings.Cut(s.group, user)
 	isPart := !hasLetterOrDigit(lastCharacter(before) + firstCharacter(after))
 	if found && user != "" && isPart && (after != "" || !s.prefix) {
 		s.group = before + userPlaceholder + after
 	}
-	return s
+	if s.prefix {
+		s.group += "*"
+	}
+	return newGroupPattern(s.group)
 }
 
-// ruleText returns a rule as it is written in the file. People paste it, so it is valid on its own.
-func ruleText(verb Verb, groups scope, key string, amount uint64, who audience) string {
-	if groups.prefix {
-		groups.group += "*"
-	}
-	text := fmt.Sprintf("groups: [%q]", groups.group)
+// text returns a missing rule as it is written in the file. People paste it, so it is valid on its own.
+func (r *rule) text(verb Verb, key string) string {
+	text := fmt.Sprintf("groups: [%q]", r.groups[0].text)
 	if key != allKeys {
 		text += fmt.Sprintf(", keys: [%q]", key)
 	}
@@ -170,9 +180,12 @@ func ruleText(verb Verb, groups scope, key string, amount uint64, who audience) 
 	}
 	text += ", may: [" + join(may) + "]"
 	if verb.writesAmount() {
-		text += fmt.Sprintf(", max: %d", max(amount, 1))
+		text += fmt.Sprintf(", max: %d", r.max)
 	}
-	return "{" + text + map[audience]string{guests: ", who: [guests]", guests | users: ", who: [guests, users]", anonymous: ", who: [anyone]"}[who] + "}"
+	if r.claimed { // otherwise the rule would give the group to all users
+		text += ", claimed: true"
+	}
+	return "{" + text + map[audience]string{guests: ", who: [guests]", anonymous: ", who: [anyone]"}[r.who] + "}"
 }
 
 // ruledKeys returns the keys of a group for which the rules allow the verb. The result is shared.
@@ -217,7 +230,7 @@ func (p Principal) CheckKeys(verb Verb, group string, keys []string) ([]string, 
 // The result must not be changed.
 func (p Principal) NamedInEvents(group string) (keys []string, all bool) {
 	switch {
-	case p.Role == RoleUser && !p.only.allows(Contributors):
+	case !p.only.allows(Contributors):
 		return nil, false
 	case p.rules == nil:
 		return nil, true
@@ -315,7 +328,7 @@ func (p Principal) applyRules(o *counter.Operation, usage *Usage) *counter.Error
 			return r.negative(verb)
 		}
 		if amount > uint64(r.max) {
-			return r.exceeded(verb, groups, one.Key, amount)
+			return r.exceeded(amount)
 		}
 		if err := r.forceKeep(o, sent, i); err != nil {
 			return err
@@ -327,12 +340,14 @@ func (p Principal) applyRules(o *counter.Operation, usage *Usage) *counter.Error
 		}
 		o.Existing = o.Existing || r.existing
 	}
-	return nil
+	if o.Kind == counter.Set && o.Keep == 0 {
+		return nil
+	}
+	return p.checkShownTotals()
 }
 
 // applyToContribution is applyRules for the caller's own contributions.
 func (p Principal) applyToContribution(o *counter.Operation, usage *Usage) *counter.Error {
-	groups := scope{group: o.Group}
 	var first *rule
 	for _, one := range o.Counters {
 		r, err := p.findWriter(Contribute, o.Group, one.Key, uint64(max(one.Value, 0)), usage)
@@ -342,7 +357,7 @@ func (p Principal) applyToContribution(o *counter.Operation, usage *Usage) *coun
 		case one.Value < 0 && o.Kind == counter.Contribute:
 			return r.negative(Contribute)
 		case one.Value > r.max:
-			return r.exceeded(Contribute, groups, one.Key, uint64(one.Value))
+			return r.exceeded(uint64(one.Value))
 		case r.exclusive && o.Keep != 0:
 			return insufficient("the rule in line %d of --user-rules-file is exclusive, so it allows no \"keep\"", r.line)
 		case first != nil && (r != first || r.exclusive):
@@ -364,7 +379,19 @@ func (p Principal) applyToContribution(o *counter.Operation, usage *Usage) *coun
 		}
 	}
 	// Without a rule for these keys, a user could withdraw what a service has booked.
-	return p.findWriters(Contribute, o.Group, slices.Concat(o.Keys, o.Exclusive), usage)
+	if err := p.findWriters(Contribute, o.Group, slices.Concat(o.Keys, o.Exclusive), usage); err != nil {
+		return err
+	}
+	return p.checkShownTotals()
+}
+
+// checkShownTotals returns an error unless the claims allow a write whose response shows a total. The
+// rules need no check, because a file that lets callers write such a counter must let them read it.
+func (p Principal) checkShownTotals() *counter.Error {
+	if p.only.allows(Read) {
+		return nil
+	}
+	return insufficient(`the response to this write shows the counter's value, so it needs the permission read, and the token has: %s; add read to its claim "may"`, join(p.only.may))
 }
 
 // forceKeep gives o the keep that its counter number i needs under the rule. sent is the keep of the
@@ -393,9 +420,9 @@ func effect(kind counter.Kind, operand int64) (Verb, uint64) {
 	return Verb(kind.String()), uint64(max(operand, 0))
 }
 
-func (r *rule) exceeded(verb Verb, groups scope, key string, amount uint64) *counter.Error {
-	return insufficient("the rule in line %d of --user-rules-file allows at most %d; this would need %s",
-		r.line, r.max, ruleText(verb, groups, key, amount, r.who))
+// exceeded suggests no new rule, because that would lack the other limits of r.
+func (r *rule) exceeded(amount uint64) *counter.Error {
+	return insufficient("the rule in line %d of --user-rules-file allows at most %d; this would need max: %d", r.line, r.max, amount)
 }
 
 func (r *rule) negative(verb Verb) *counter.Error {

@@ -22,11 +22,16 @@ const liveRules = `- {groups: ["live:*"], may: [read, watch]}
 // ruled returns the caller with these claims on a node with these rules.
 func ruled(t *testing.T, text string, c jwt.MapClaims) identity.Principal {
 	t.Helper()
+	return ruledBy(t, parsed(t, text), c)
+}
+
+func parsed(t *testing.T, text string) *identity.Rules {
+	t.Helper()
 	rules, err := identity.ParseRules([]byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return ruledBy(t, rules, c)
+	return rules
 }
 
 func ruledBy(t *testing.T, rules *identity.Rules, c jwt.MapClaims) identity.Principal {
@@ -69,9 +74,9 @@ func TestRulesForChanges(t *testing.T) {
 		{request{clap(10)}, ""},
 		{request{clap(0)}, ""},
 		{request{clap(4), clap(6), change(counter.Increase, "live:2", "claps", 10)}, ""},
-		{request{clap(11)}, `line 4 of --user-rules-file allows at most 10; this would need {groups: ["live:1"], keys: ["claps"], may: [read, increase], max: 11}`},
-		{request{clap(6), change(counter.Decrease, "live:1", "claps", -5)}, "max: 11}"},
-		{request{change(counter.Decrease, "live:1", "claps", math.MinInt64)}, "max: 9223372036854775808}"},
+		{request{clap(11)}, `line 4 of --user-rules-file allows at most 10; this would need max: 11`},
+		{request{clap(6), change(counter.Decrease, "live:1", "claps", -5)}, "max: 11"},
+		{request{change(counter.Decrease, "live:1", "claps", math.MinInt64)}, "max: 9223372036854775808"},
 		{request{clap(-1)}, `need {groups: ["live:1"], keys: ["claps"], may: [read, decrease], max: 1}`},
 		{request{change(counter.Decrease, "live:1", "claps", 0)}, "may: [read, decrease], max: 1}"},
 		{request{change(counter.Increase, "live:1", "likes", 1)}, `keys: ["likes"], may: [read, increase], max: 1}`},
@@ -86,14 +91,15 @@ func TestRulesForChanges(t *testing.T) {
 		{request{own(counter.Set, "a", 5), own(counter.Set, "a", 5), own(counter.Set, "b", 6)}, ""},
 		{request{own(counter.Set, "a", 6)}, "line 6"}, // the first rule decides
 		{request{own(counter.Set, "b", -1)}, "no rule can allow less"},
-		{request{own(counter.Decrease, "a", 5), own(counter.Increase, "a", 9), own(counter.Increase, "a", -1)}, "may: [read, decrease], max: 6}"},
-		{request{own(counter.Increase, "b", math.MaxInt64), own(counter.Decrease, "b", math.MinInt64)}, "max: 18446744073709551615}"},
+		{request{own(counter.Decrease, "a", 5), own(counter.Increase, "a", 9), own(counter.Increase, "a", -1)}, "line 6 of --user-rules-file allows at most 5; this would need max: 6"},
+		{request{own(counter.Increase, "b", math.MaxInt64), own(counter.Decrease, "b", math.MinInt64)}, "max: 18446744073709551615"},
 		{request{expiring(own(counter.Increase, "b", 1), "")}, ""},
 		{request{change(counter.Set, "of:bob", "a", 1)}, "no rule allows"},
 		{request{{Kind: counter.Delete, Group: "of:ann", Keys: []string{"a", "b"}}}, ""},
 		{request{{Kind: counter.Delete, Group: "of:ann", Keys: []string{"a", "c"}}}, `keys: ["c"]`},
 		{request{{Kind: counter.Delete, Group: "of:ann", All: true}}, `need {groups: ["of:{sub}"], may: [delete]}`},
 		{request{change(counter.Set, "cart:ann:1", "a", 1)}, `need {groups: ["cart:{sub}:1"]`},
+		{request{change(counter.Set, "ann:cart", "a", 1)}, "choose an ID that begins with fixed text"},
 		{request{change(counter.Set, "channel:1", "a", 1)}, `need {groups: ["channel:1"]`},
 	} {
 		var usage identity.Usage
@@ -140,8 +146,9 @@ func TestRulesForContributions(t *testing.T) {
 		{give("poll:1", "yes", 1, withdraw), "0  [] false", ""},
 		{give("free", "a", 99, also("b")), "9223372036854775807  [] true", ""},
 
-		{give("live:1", "likes", 2), "", `{groups: ["live:1"], keys: ["likes"], may: [read, contribute], max: 2}`},
-		{give("live:1", "likes", 2, increase), "", "max: 2}"},
+		{give("live:1", "likes", 2), "", "line 2 of --user-rules-file allows at most 1; this would need max: 2"},
+		{give("live:1", "likes", 2, increase), "", "max: 2"},
+		{give("poll:1", "maybe", 1), "", `if "maybe" is one of the choices, add it to the keys in line 5`},
 		{give("free", "a", -1), "", "no rule can allow less"},
 		{give("live:1", "gifts", 1), "", `keys: ["gifts"], may: [read, contribute], max: 1}`},
 		{give("live:1", "gifts", 1, withdraw), "", `keys: ["gifts"], may: [read, contribute], max: 1}`},
@@ -161,10 +168,11 @@ func TestRulesForContributions(t *testing.T) {
 	for _, kind := range []func(*operation){increase, withdraw, func(*operation) {}} {
 		bobs := give("live:1", "likes", 1, kind, func(o *operation) { o.Contributor = "bob" })
 		wantForbidden(t, "with rules", p.CheckOperation(&bobs), "only its own")
-		wantForbidden(t, "without rules", principal(t, jwt.MapClaims{"groups": []string{"*"}}).CheckOperation(&bobs), "only its own")
 		wantForbidden(t, "service", principal(t, jwt.MapClaims{"role": "service"}).CheckOperation(&bobs), "")
 		own := give("live:1", "likes", 1, kind, ttl(counter.ExpireAfter, false))
-		wantForbidden(t, "with the verb", principal(t, jwt.MapClaims{"may": []string{"contribute"}}).CheckOperation(&own), "")
+		wantForbidden(t, "with the verb", ruled(t, liveRules, jwt.MapClaims{"may": []string{"read", "contribute"}}).CheckOperation(&own), "")
+		wantForbidden(t, "without read", ruled(t, liveRules, jwt.MapClaims{"may": []string{"contribute"}}).CheckOperation(&own), "permission read")
+		wantForbidden(t, "a service without read", principal(t, jwt.MapClaims{"role": "service", "may": []string{"contribute"}}).CheckOperation(&own), "")
 		wantForbidden(t, "without it", principal(t, jwt.MapClaims{"may": []string{"increase", "delete"}}).CheckOperation(&own), "permission contribute")
 	}
 }
@@ -253,15 +261,27 @@ func TestRulesForceKeep(t *testing.T) {
 	}
 }
 
-func TestUserWithoutRulesNeedsClaims(t *testing.T) {
+func TestUserWithoutRulesMayDoNothing(t *testing.T) {
 	plain := principal(t, nil)
 	for _, verb := range []identity.Verb{identity.Read, identity.Watch, identity.Delete, identity.Contributors} {
 		wantForbidden(t, verb, plain.CheckGroup(verb, "wallet:bob"), fmt.Sprintf(`--user-rules-file that has {groups: ["wallet:bob"], may: [%s]}`, verb))
 	}
 	set := change(counter.Set, "wallet:ann", "cents", 500)
-	wantForbidden(t, set, plain.CheckOperation(&set), `neither the claim "groups" nor "may"`)
-	for _, c := range []jwt.MapClaims{{"groups": []string{"wallet:{sub}"}}, {"may": []string{"set"}}, {"role": "service"}} {
-		wantForbidden(t, c, principal(t, c).CheckOperation(&set), "")
+	for _, c := range []jwt.MapClaims{nil, {"groups": []string{"wallet:{sub}"}}, {"may": []string{"set"}}} {
+		wantForbidden(t, c, principal(t, c).CheckOperation(&set), "use role service for a backend, or start the nodes with a --user-rules-file")
+	}
+	wantForbidden(t, "service", principal(t, jwt.MapClaims{"role": "service"}).CheckOperation(&set), "")
+}
+
+func TestClaimedRuleNeedsTheClaimGroups(t *testing.T) {
+	const rule = `{groups: ["room:1"], keys: ["claps"], may: [read, increase], max: 20, claimed: true}`
+	clap, forRoom := change(counter.Increase, "room:1", "claps", 20), jwt.MapClaims{"groups": []string{"room:1"}}
+	wantForbidden(t, "the suggestion", principal(t, forRoom).CheckOperation(&clap), rule)
+	rules := "- " + strings.Replace(rule, "room:1", "room:*", 1)
+	wantForbidden(t, "its room", ruled(t, rules, forRoom).CheckOperation(&clap), "")
+	wantForbidden(t, "another room", ruled(t, rules, jwt.MapClaims{"groups": []string{"room:2"}}).CheckOperation(&clap), "not for the group")
+	for _, c := range []jwt.MapClaims{nil, {"may": []string{"read", "increase"}}} {
+		wantForbidden(t, c, ruled(t, rules, c).CheckOperation(&clap), `only for tokens with the claim "groups"`)
 	}
 }
 

@@ -37,8 +37,7 @@ type Config struct {
 	Audience string
 	// Provider, unless nil, verifies the tokens that name it as their issuer.
 	Provider *Provider
-	// Rules, unless nil, apply to all callers with RoleUser. Without them, a user may do nothing,
-	// unless the token is verified by Keys and has the claim "groups" or "may".
+	// Rules say what callers with RoleUser may do. Nil allows them nothing.
 	Rules *Rules
 	// GuestSecret, unless nil, signs and verifies the tokens of guests.
 	GuestSecret *Key
@@ -116,12 +115,7 @@ func (v *Verifier) Verify(token string) (Principal, error) {
 	}
 	p.issued = time.Time{} // so that equal callers stay equal
 	if p.Role == RoleUser {
-		// Anyone can sign up with a provider, so only the application's own claims can replace rules.
-		hasOwnClaims := p.only != nil && !p.OfProvider
-		p.rules = v.config.Rules
-		if p.rules == nil && !hasOwnClaims {
-			p.rules = noRules
-		}
+		p.rules = cmp.Or(v.config.Rules, noRules)
 	}
 	return p, err
 }

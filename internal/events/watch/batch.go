@@ -36,8 +36,9 @@ type Change struct {
 	count int // how many events of run pass the filter
 	hub   *Hub
 
-	hidden bool     // HideUsers was called
-	named  []string // the keys that it excepts
+	hidden  bool     // HideUsers was called
+	withIDs bool     // it also hides hold and ID
+	named   []string // the keys that it excepts
 }
 
 // filter says which events of a group are watched.
@@ -55,8 +56,11 @@ func (f filter) passes(e *counter.Event) bool {
 	return (found || f.keys == nil) && (f.confirms || e.Kind != counter.Confirm)
 }
 
-// HideUsers removes user, contributor, hold and ID from the events, except from those of some keys.
-func (c *Change) HideUsers(except []string) { c.hidden, c.named = true, except }
+// HideUsers removes user and contributor from the events, except from those of some keys. With withIDs,
+// it also removes hold and ID.
+func (c *Change) HideUsers(except []string, withIDs bool) {
+	c.hidden, c.named, c.withIDs = true, except, withIDs
+}
 
 // hides returns how many events of the run lose their user.
 func (c *Change) hides() (count int) {
@@ -81,7 +85,10 @@ func (c *Change) Events() []counter.Event {
 	kept := make([]counter.Event, 0, c.count)
 	for _, e := range c.run.events {
 		if c.hidden && !slices.Contains(c.named, e.Key) {
-			e.User, e.Contributor, e.Hold, e.ID = "", "", "", ""
+			e.User, e.Contributor = "", ""
+			if c.withIDs {
+				e.Hold, e.ID = "", ""
+			}
 		}
 		if c.passes(&e) {
 			kept = append(kept, e)
@@ -99,7 +106,7 @@ func (c *Change) Encoded() []byte {
 	case c.count < len(c.run.events):
 	case c.hides() == 0:
 		return c.run.encode(c.hub.config.Encode)
-	case c.hides() == c.count:
+	case c.hides() == c.count && c.withIDs:
 		// The viewers of a page share these bytes, too. Those that race compute the same.
 		if c.run.anonymous.Load() == nil {
 			c.run.anonymous.Store(new(c.hub.config.Encode(c.Events())))

@@ -14,7 +14,9 @@ import { launch, missingForBrowser } from './chromium.js'
 import { Cluster, skipFor } from './cluster.js'
 
 const SECRET = 'the secret of a test, with enough bytes'
-const RULES = '- {groups: ["*"], may: [read, watch, increase, decrease, set, delete, contribute, contributors], max: 9223372036854775807}'
+const RULES = `
+- {groups: ["*"], may: [read, watch, contribute, contributors], max: 1}
+- {groups: ["*"], keys: [n], may: [increase, set], max: 9223372036854775807}`
 
 describe('the socket of a page', skipFor(missingForBrowser()), () => {
   /** @type {Cluster} */

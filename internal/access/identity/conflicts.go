@@ -1,0 +1,138 @@
+package identity
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"tally/counter"
+)
+
+// This file finds the ways in which one rule of a file defeats another. search_test.go checks on
+// generated files that the accepted ones have none of them.
+
+// conflicts returns what is wrong with the rule at an index, given the other rules of the file.
+func (r *Rules) conflicts(index int) (problems []string) {
+	one := &r.list[index]
+	for i := range r.list {
+		other := &r.list[i]
+		problems = append(problems, one.reachesContributions(other), one.exposesGate(other))
+		if i < index {
+			problems = append(problems, one.isOverruledBy(other))
+		}
+		if i != index {
+			problems = append(problems, one.givesAway(other))
+		}
+	}
+	return slices.DeleteFunc(problems, func(problem string) bool { return problem == "" })
+}
+
+// isOverruledBy says how an earlier rule, which decides first, lifts the limits of r. That is allowed
+// only for an exception: a rule that lies wholly inside r, and leaves something for r to decide.
+func (r *rule) isOverruledBy(earlier *rule) string {
+	if r.who&earlier.who == 0 || !r.sharesKeys(earlier) || !r.sharesGroups(earlier) {
+		return ""
+	}
+	for _, verb := range r.may {
+		switch {
+		case !verb.writes() || !slices.Contains(earlier.may, verb):
+		case r.limits(verb) && earlier.contains(r):
+			return fmt.Sprintf("the limits of this rule have no effect on %s, because the rule in line %d decides first; move this rule before it", verb, earlier.line)
+		case verb == Contribute && r.exclusive && !(earlier.exclusive && earlier.hasKeys(r.keys)):
+			return fmt.Sprintf("a user could choose two of this rule's exclusive keys, because the rule in line %d decides first about some of them; move this rule before it, or give the two rules different groups or keys", earlier.line)
+		case earlier.isLooser(r, verb) && !r.contains(earlier):
+			return fmt.Sprintf("the looser rule in line %d decides first about %s for some counters of this rule; move this rule before it, or give the two rules different groups or keys", earlier.line, verb)
+		}
+	}
+	return ""
+}
+
+// limits reports whether the rule puts any limit on a verb that writes.
+func (r *rule) limits(verb Verb) bool {
+	unlimited := rule{max: math.MaxInt64}
+	return unlimited.isLooser(r, verb) || verb == Contribute && r.exclusive
+}
+
+// isLooser reports whether r lacks a limit that other puts on a verb that writes.
+func (r *rule) isLooser(other *rule, verb Verb) bool {
+	if other.while != "" && r.while != other.while {
+		return true
+	}
+	noTTL := counter.Expiry{}
+	return verb.writesAmount() && (r.max > other.max || other.existing && !r.existing || other.keep != 0 && r.keep != other.keep ||
+		other.ttl != noTTL && (r.ttl == noTTL || r.ttl.Ms > other.ttl.Ms))
+}
+
+// reachesContributions says how r lets users change, unintentionally, a total that other builds from
+// contributions. other can be r itself.
+func (r *rule) reachesContributions(other *rule) string {
+	changesTotals := slices.ContainsFunc(r.may, func(verb Verb) bool { return verb.writesAmount() && verb != Contribute })
+	if !changesTotals || r.keys != nil || !slices.Contains(other.may, Contribute) || !r.sharesGroups(other) {
+		return ""
+	}
+	return fmt.Sprintf("the rule has no keys, so users could directly change the totals of the contributions that line %d allows; name the keys that users may increase, decrease or set", other.line)
+}
+
+// exposesGate says how writer lets users write the counter that r names in "while". writer can be r itself.
+func (r *rule) exposesGate(writer *rule) string {
+	if r.while == "" || !writer.hasKey(r.while) || !slices.ContainsFunc(writer.may, Verb.writes) || !r.sharesGroups(writer) {
+		return ""
+	}
+	return fmt.Sprintf("users could open or close a group, because the rule in line %d lets them write the counter %q; give that rule keys without it", writer.line, r.while)
+}
+
+// givesAway says how a user with a well-chosen name would get groups of other through a pattern of r.
+func (r *rule) givesAway(other *rule) string {
+	for _, own := range r.groups {
+		for _, common := range other.groups {
+			if own.isCapturable(common) {
+				return fmt.Sprintf("with a suitable name, a user would get groups of the pattern %q in line %d through %q; begin the two patterns with different text", common.text, other.line, own.text)
+			}
+		}
+	}
+	return ""
+}
+
+// showsValues reports whether the response to a write under the rule can show the counter's value.
+func (r *rule) showsValues() bool { return r.keep != 0 || slices.ContainsFunc(r.may, Verb.showsValue) }
+
+// allowsReading reports whether all callers of a rule may read all of its counters.
+func (r *Rules) allowsReading(writer *rule) bool {
+	keys := writer.keys
+	if keys == nil {
+		keys = []string{allKeys}
+	}
+	for _, who := range []audience{users, guests} {
+		for _, pattern := range writer.groups {
+			for _, key := range keys {
+				needed := rule{who: who, groups: []*groupPattern{pattern}, keys: []string{key}, claimed: writer.claimed}
+				isReader := func(reader rule) bool { return slices.Contains(reader.may, Read) && reader.contains(&needed) }
+				if writer.who&who != 0 && !slices.ContainsFunc(r.list, isReader) {
+					return false
+				}
+			}
+		}
+	}
+	return true
+}
+
+// contains reports whether r is for all callers, groups and keys of inner.
+func (r *rule) contains(inner *rule) bool {
+	isOutside := func(pattern *groupPattern) bool {
+		return !slices.ContainsFunc(r.groups, func(wide *groupPattern) bool { return wide.includes(pattern) })
+	}
+	return inner.who&^r.who == 0 && (inner.claimed || !r.claimed) && r.hasKeys(inner.keys) && !slices.ContainsFunc(inner.groups, isOutside)
+}
+
+// hasKeys reports whether the rule is for each of the keys, of which nil means all.
+func (r *rule) hasKeys(keys []string) bool {
+	return r.keys == nil || keys != nil && !slices.ContainsFunc(keys, func(key string) bool { return !r.hasKey(key) })
+}
+
+func (r *rule) sharesKeys(other *rule) bool {
+	return r.keys == nil || slices.ContainsFunc(r.keys, other.hasKey)
+}
+
+func (r *rule) sharesGroups(other *rule) bool {
+	return slices.ContainsFunc(r.groups, func(g *groupPattern) bool { return slices.ContainsFunc(other.groups, g.overlaps) })
+}

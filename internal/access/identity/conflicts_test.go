@@ -1,0 +1,82 @@
+package identity_test
+
+import (
+	"strings"
+	"testing"
+
+	"tally/internal/access/identity"
+)
+
+// wantRules checks the error of a file, which has "; " between its rules. "" means no error.
+func wantRules(t *testing.T, rules, reason string) {
+	t.Helper()
+	_, err := identity.ParseRules([]byte("- {" + strings.ReplaceAll(rules, "; ", "}\n- {") + "}"))
+	if (err == nil) != (reason == "") || err != nil && !strings.HasPrefix(err.Error(), reason) {
+		t.Errorf("%s: got %v, want %q", rules, err, reason)
+	}
+}
+
+func TestLooserRuleMustBeAnException(t *testing.T) {
+	const (
+		like   = `; groups: ["live:1*"], keys: [likes], may: [read, contribute], max: 1; who: anyone, groups: ["*"], may: [read]`
+		hidden = "line 2: the limits of this rule have no effect on contribute, because the rule in line 1"
+		looser = "line 2: the looser rule in line 1 decides first about contribute"
+	)
+	for earlier, reason := range map[string]string{
+		`groups: ["*"], max: 5`:                                           hidden,
+		`groups: ["live:1*"], keys: [a, likes], max: 5`:                   hidden,
+		`groups: ["live:1"], max: 5`:                                      looser,
+		`groups: ["live:1", hall], keys: [likes], max: 5`:                 looser,
+		`groups: ["live:1"], keys: [likes], max: 5, who: [guests, users]`: looser,
+		`groups: ["live:1"], max: 1`:                                      "",
+		`groups: ["live:*"], keys: [a], max: 5`:                           "",
+		`groups: ["live:12*"], keys: [likes], max: 5`:                     "",
+		`groups: ["live:1*"], keys: [likes], max: 5, claimed: true`:       "",
+		`groups: ["*"], max: 5, who: guests`:                              "",
+	} {
+		wantRules(t, "may: [contribute], "+earlier+like, reason)
+	}
+}
+
+func TestRulesThatDefeatOthers(t *testing.T) {
+	const (
+		poll = `groups: ["poll:*"], keys: [yes, no], may: [read, contribute], max: 1, exclusive: true`
+		like = `groups: ["live:*"], keys: [likes], may: [read, contribute], max: 1, while: open`
+	)
+	for rules, reason := range map[string]string{
+		`groups: ["poll:1"], keys: [yes], may: [contribute], max: 1; ` + poll:                                   "line 2: a user could choose two",
+		`groups: ["poll:1"], keys: [yes, no, maybe], may: [read, contribute], max: 1, exclusive: true; ` + poll: "",
+
+		like + `; groups: ["live:1"], may: [read, increase], max: 1`:                    "line 1: users could open or close a group, because the rule in line 2",
+		like + `; groups: ["*"], keys: [open], may: [delete], who: guests`:              "line 1: users could open or close a group, because the rule in line 2",
+		like + `; groups: ["hall"], keys: [open], may: [delete]`:                        "",
+		poll + `; groups: ["*"], may: [set], max: 1, who: guests`:                       "line 2: the rule has no keys",
+		`groups: [g], may: [read, increase, contribute], max: 1`:                        "line 1: the rule has no keys",
+		`groups: [g], keys: [a], may: [read, increase, contribute], max: 1`:             "",
+		`groups: [g], may: [read], claimed: true; groups: [g], may: [increase], max: 1`: "line 2: the rule lets callers write",
+		`groups: [g], may: [read]; groups: [g], may: [increase], max: 1, claimed: true`: "",
+
+		`groups: ["{sub}:*"], may: [read]`:                                           `line 1: with the pattern "{sub}:*"`,
+		`groups: ["*:{sub}"], may: [read]`:                                           `line 1: with the pattern "*:{sub}"`,
+		`groups: ["u{sub}"], may: [read]`:                                            `line 1: with the pattern "u{sub}"`,
+		`groups: ["room:{sub}"], may: [delete]; groups: ["room:lobby"], may: [read]`: "line 1: with a suitable name",
+		`groups: ["room:{sub}"], may: [delete]; groups: ["room:*"], may: [read]`:     "",
+		`groups: ["dm:{sub}:*", "dm:*:{sub}", "dm:{sub}:notes:*"], may: [read]`:      "line 1: the patterns",
+	} {
+		wantRules(t, rules, reason)
+	}
+}
+
+func TestAllProblemsAreListed(t *testing.T) {
+	_, err := identity.ParseRules([]byte(`- {groups: [a], may: [read], kyes: [x], max: many}
+- {groups: ["{sub}"], may: [increase]}
+- {groups: [b], may: [delete], while: open}`))
+	if err == nil {
+		t.Fatal("the file is accepted")
+	}
+	for _, want := range []string{`line 1: the field "kyes"`, "line 1: max:", "line 2: the rule has no max", "line 2: with the pattern", "line 3: users could open"} {
+		if !strings.Contains("\n"+err.Error(), "\n"+want) {
+			t.Errorf("%q is missing in:\n%v", want, err)
+		}
+	}
+}
