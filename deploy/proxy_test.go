@@ -70,7 +70,7 @@ func TestGoClientBehindAProxyThatDecodesPaths(t *testing.T) {
 func decodingProxy(ctx context.Context, t *testing.T) string {
 	need.Program(t, "nginx")
 	dir := t.TempDir()
-	nodes, err := launch.Nodes(dir, 1, 0, need.Tally(t), "serve")
+	nodes, err := launch.Nodes(dir, 1, 0, need.Tally(t), "serve", "--insecure")
 	if err != nil {
 		t.Fatal(err)
 	}

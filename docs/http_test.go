@@ -22,6 +22,7 @@ func losingProxy(t *testing.T, node *servertest.Node) string {
 	proxy := httputil.NewSingleHostReverseProxy(target)
 	var changes atomic.Int64
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.Header["X-Forwarded-For"] = nil // it stands for the network, so the node must not notice it
 		if r.Method != http.MethodGet && changes.Add(1) == 1 {
 			proxy.ServeHTTP(httptest.NewRecorder(), r)
 			panic(http.ErrAbortHandler)

@@ -45,7 +45,7 @@ func (c *call) readyz(writes bool) *counter.Error {
 		if !check.OK {
 			status = http.StatusServiceUnavailable
 		}
-		if (c.query.verbose || !check.OK) && !c.mayBeForeignPage() { // checks name members and addresses
+		if (c.query.verbose || !check.OK) && c.checkStranger() == nil { // checks name members and addresses
 			c.out = appendCheck(c.out, check)
 		}
 	}

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"fmt"
 	"net"
+	"net/http"
 	"net/netip"
 	"net/url"
 	"strings"
@@ -50,19 +51,45 @@ func (h hosts) check(header string) *counter.Error {
 	return counter.Errorf(counter.WrongHost, "this node is not known as %s; call it by its IP address, or start it with --insecure and --allowed-host with this name; a proxy must pass on the client's Host", hint.Shorten(host)).WithParam("Host")
 }
 
-// mayBeForeignPage reports whether the request has a Host that only probes accept.
-func (c *call) mayBeForeignPage() bool {
-	return c.handler.hosts != nil && c.handler.hosts.check(c.r.Host) != nil
+// forwardingHeaders are the headers that proxies and tunnels add, in their canonical form.
+var forwardingHeaders = [...]string{"Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-Ip"}
+
+// signOfProxy returns what suggests that a proxy has forwarded the request, or "". nginx adds no header
+// unless it is told to, but then speaks HTTP/1.0, which hardly any client does.
+func signOfProxy(r *http.Request) string {
+	for _, name := range forwardingHeaders {
+		if r.Header[name] != nil {
+			return "has the header " + name
+		}
+	}
+	if r.ProtoMajor == 1 && r.ProtoMinor == 0 {
+		return "uses HTTP/1.0"
+	}
+	return ""
 }
 
-// admitPage protects nodes without access control from web pages. Such a node treats every caller
-// as an admin.
-func (c *call) admitPage() *counter.Error {
-	hosts := c.handler.hosts
-	if hosts == nil {
+// checkStranger returns an error if the node has no access control, and the request may come from a
+// foreign web page or from another machine. Only probes answer such a request.
+func (c *call) checkStranger() *counter.Error {
+	if c.handler.hosts == nil {
 		return nil
 	}
-	if err := hosts.check(c.r.Host); err != nil && !c.route.probe {
+	if err := c.handler.hosts.check(c.r.Host); err != nil || c.handler.config.AllowProxies {
+		return err
+	}
+	if sign := signOfProxy(c.r); sign != "" {
+		return counter.Errorf(counter.Forbidden, "the request %s, so it seems to come through a proxy, and without tokens every caller is an admin; start the nodes with --identity jwt, or with --insecure if only trusted callers can reach the proxy", sign)
+	}
+	return nil
+}
+
+// admitPage protects nodes without access control from web pages and proxies. Such a node treats every
+// caller as an admin.
+func (c *call) admitPage() *counter.Error {
+	if c.handler.hosts == nil {
+		return nil
+	}
+	if err := c.checkStranger(); err != nil && !c.route.probe {
 		return err
 	}
 	header := c.r.Header

@@ -3,6 +3,7 @@ package httpapi_test
 import (
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"tally/counter"
@@ -52,6 +53,31 @@ func TestHostOfAnotherSiteIsRefused(t *testing.T) {
 	a = newAPI(t, withTokens(t))
 	a.sendTo("evil.example", "GET", "/livez").ok()
 	a.sendTo("evil.example", "GET", "/v1/groups").problem(counter.Unauthenticated)
+}
+
+func TestNodeWithoutTokensRefusesProxies(t *testing.T) {
+	for _, sign := range []string{"HTTP/1.0", "Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-IP"} {
+		get := func(a *api, target string) reply {
+			r := httptest.NewRequest("GET", target, nil)
+			if sign == "HTTP/1.0" {
+				r.Proto, r.ProtoMinor = sign, 0
+			} else {
+				r.Header.Set(sign, "203.0.113.9")
+			}
+			return a.send(r, "")
+		}
+		a := newAPI(t)
+		for _, target := range []string{"/v1/backup", "/v1/groups/g/counters", "/metrics"} {
+			if p := get(a, target).problem(counter.Forbidden); !strings.Contains(strings.ToLower(p.Detail), strings.ToLower(sign)) {
+				t.Errorf("%s with %s: got %s", target, sign, p.Detail)
+			}
+		}
+		for _, target := range []string{"/livez", "/readyz", "/readyz/writes?verbose"} {
+			get(a, target).is(200, "ok\n")
+		}
+		get(newAPI(t, func(c *httpapi.Config) { c.AllowProxies = true }), "/v1/groups/g/counters").ok()
+		get(newAPI(t, withTokens(t)), "/v1/groups/g/counters").problem(counter.Unauthenticated)
+	}
 }
 
 // TestWebPagesDoNotChangeTheCluster: without credentials, every page that may call the node would

@@ -276,7 +276,7 @@ has_printed() { without_numbers <"$work/out" | grep -qF -- "$(without_numbers <<
 
 has_watcher() { # $1: port
   exec 4<>"/dev/tcp/127.0.0.1/$1" || return 1
-  printf 'GET /metrics HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n' >&4
+  printf 'GET /metrics HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n' >&4
   grep -q '^tally_watch_watchers.* [1-9]' <&4
 }
 

@@ -35,21 +35,28 @@ const (
 // validateCallers returns an error if the node could not authenticate its clients as
 // configured.
 func (c *Config) validateCallers() error {
+	var problems []error
 	switch c.MetricsFor {
 	case MetricsForAnyone, MetricsForAdmins, MetricsForNobody:
 	default:
-		return fmt.Errorf("metrics for %q is unknown; use anyone, admin or nobody", c.MetricsFor)
+		problems = append(problems, fmt.Errorf("metrics for %q is unknown; use anyone, admin or nobody", c.MetricsFor))
 	}
 	if open := c.openAddr(); c.Identity == IdentityNone && !c.Insecure && open != "" {
-		return fmt.Errorf("with identity none, everyone who can reach %s is an admin; require tokens with identity jwt, listen on 127.0.0.1, or set insecure", open)
+		problems = append(problems, fmt.Errorf("with identity none, everyone who can reach %s is an admin; require tokens with identity jwt, listen on 127.0.0.1, or set insecure", open))
 	}
 	if err := httpapi.CheckOriginsAndHosts(c.CORSOrigins, c.AllowedHosts); err != nil {
-		return err
+		problems = append(problems, err)
 	}
+	return errors.Join(append(problems, c.validateVerifier())...)
+}
+
+func (c *Config) validateVerifier() error {
 	provider, err := c.provider(nil)
-	if err == nil {
-		_, err = c.verifier(provider)
+	if err != nil {
+		_, invalid := c.readRules()
+		return errors.Join(err, invalid)
 	}
+	_, err = c.verifier(provider)
 	return err
 }
 
@@ -65,7 +72,7 @@ func (c *Config) validatePublished() error {
 // publishingSetting returns the name of a setting that is only needed for clients on other machines,
 // or "" if there is none.
 func (c *Config) publishingSetting() string {
-	advertised, _ := url.Parse(c.AdvertiseHTTPURL) // validateNames has checked it
+	advertised, invalid := url.Parse(c.AdvertiseHTTPURL) // validateNames reports the error
 	redisHost, _, _ := net.SplitHostPort(c.AdvertiseRedisAddr)
 	switch {
 	case c.TLSTerminated:
@@ -74,7 +81,7 @@ func (c *Config) publishingSetting() string {
 		return "trusted-proxy"
 	case slices.ContainsFunc(c.AllowedHosts, func(host string) bool { return !isLoopback(host) }):
 		return "allowed-host"
-	case c.AdvertiseHTTPURL != "" && !isLoopback(advertised.Hostname()):
+	case invalid == nil && advertised.Host != "" && !isLoopback(advertised.Hostname()):
 		return "advertise-http-url"
 	case c.AdvertiseRedisAddr != "" && !isLoopback(redisHost):
 		return "advertise-redis-addr"
@@ -125,7 +132,7 @@ func (c *Config) validateHTTPTLS() error {
 // otherwise.
 func (c *Config) openAddr() string {
 	for _, addr := range []string{c.HTTPAddr, c.RedisAddr} {
-		if host, _, _ := net.SplitHostPort(addr); addr != "" && !isLoopback(host) {
+		if host, _, _ := net.SplitHostPort(addr); isHostPort(addr) && !isLoopback(host) {
 			return addr
 		}
 	}
@@ -140,7 +147,7 @@ func (c *Config) httpTLS() tlsfiles.Files {
 // exposed to the network without TLS.
 func (c *Config) validatePeerTLS() error {
 	f := c.peerTLS()
-	if host, _, _ := net.SplitHostPort(c.PeerAddr); !f.Enabled() && !c.Insecure && !isLoopback(host) {
+	if host, _, _ := net.SplitHostPort(c.PeerAddr); !f.Enabled() && !c.Insecure && isHostPort(c.PeerAddr) && !isLoopback(host) {
 		return fmt.Errorf("without TLS, everyone who can reach the peer address %s can write to the Raft log, and so change any data; set peer-tls-ca, peer-tls-cert and peer-tls-key (\"tally certs\" creates the files), listen on 127.0.0.1, or set insecure", c.PeerAddr)
 	}
 	if f.Enabled() && (f.CA == "" || f.Cert == "" || f.Key == "") {
@@ -174,31 +181,20 @@ func (c *Config) verifier(provider *identity.Provider) (*identity.Verifier, erro
 		}
 		return nil, nil
 	case IdentityJWT:
-		keys, err := c.readKeys()
-		if err != nil {
-			return nil, err
-		}
-		var rules *identity.Rules
-		if c.UserRulesFile != "" {
-			if rules, err = identity.ReadRules(c.UserRulesFile); err != nil {
-				return nil, fmt.Errorf("user-rules-file: %w", err)
-			}
-		}
-		config := identity.Config{Keys: keys, Issuer: c.JWTIssuer, Audience: c.JWTAudience, Provider: provider, Rules: rules, Now: c.Clock}
-		if config.Revoked, err = c.readRevocations(); err != nil {
-			return nil, err
-		}
+		config := identity.Config{Issuer: c.JWTIssuer, Audience: c.JWTAudience, Provider: provider, Now: c.Clock}
+		var errs [5]error
+		config.Keys, errs[0] = c.readKeys()
+		config.Revoked, errs[1] = c.readRevocations()
 		if c.GuestSecretFile != "" {
-			secret, err := readSecrets("guest secret", c.GuestSecretFile, c.GuestSecondSecretFile)
-			if err != nil {
-				return nil, err
-			}
-			config.GuestSecret = &secret
+			config.GuestSecret = new(identity.Key)
+			*config.GuestSecret, errs[2] = readSecrets("guest secret", c.GuestSecretFile, c.GuestSecondSecretFile)
 		}
 		if c.UserSigUsers {
-			if config.UserSigs, err = c.userSigVerifier(); err != nil {
-				return nil, err
-			}
+			config.UserSigs, errs[3] = c.userSigVerifier()
+		}
+		config.Rules, errs[4] = c.readRules()
+		if err := errors.Join(errs[:]...); err != nil {
+			return nil, err
 		}
 		return identity.NewVerifier(config)
 	}
@@ -225,6 +221,17 @@ func (c *Config) readKeys() ([]identity.Key, error) {
 		keys = append(keys, more...)
 	}
 	return keys, nil
+}
+
+func (c *Config) readRules() (*identity.Rules, error) {
+	if c.UserRulesFile == "" {
+		return nil, nil
+	}
+	rules, err := identity.ReadRules(c.UserRulesFile)
+	if err != nil {
+		return nil, fmt.Errorf("user-rules-file: %w", err)
+	}
+	return rules, nil
 }
 
 func (c *Config) readRevocations() (identity.Revocations, error) {

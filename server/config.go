@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -208,7 +209,8 @@ type Config struct {
 	// MetricsForNobody.
 	MetricsFor string
 	// Insecure allows listening on non-loopback addresses with IdentityNone, without client TLS, or
-	// without peer TLS. With IdentityNone, it also allows the settings for a proxy, and UserSigKeyFile.
+	// without peer TLS. With IdentityNone, it also allows requests through a proxy, the settings for one,
+	// and UserSigKeyFile.
 	Insecure bool
 	// UserSigKeyFile holds the key that verifies UserSigs, the credentials of the API compatible
 	// with Tencent Cloud Chat. SDKAppID is the application ID that a UserSig must contain. Set both
@@ -328,93 +330,98 @@ func ParseInitialCluster(text string) ([]Member, error) {
 	return members, nil
 }
 
-// Validate returns the first error in the configuration and what to do about it.
+// Validate returns all problems of the configuration and what to do about them, one on each line.
 func (c *Config) Validate() error {
+	var problems []error
 	for _, check := range []func() error{c.validateNames, c.validateRedis, c.validatePeers, c.validateMembers, c.validateTimeouts, c.validateLimits, c.validateHistory, c.validateArchive, c.validatePeerTLS, c.validateHTTPTLS, c.validateSecondSecrets, c.validateCallers, c.validateUserSig, c.validateVisitors, c.validatePublished} {
-		if err := check(); err != nil {
-			return err
+		// Two checks can read the same file.
+		if err := check(); err != nil && !slices.ContainsFunc(problems, func(known error) bool { return strings.Contains(known.Error(), err.Error()) }) {
+			problems = append(problems, err)
 		}
 	}
-	return nil
+	return errors.Join(problems...)
 }
 
 func (c *Config) validateNames() error {
+	var problems []error
 	if c.Fatal == nil {
-		return errors.New("Fatal is required: a node whose disk fails must be able to end its process")
+		problems = append(problems, errors.New("Fatal is required: a node whose disk fails must be able to end its process"))
 	}
 	if err := counter.CheckNodeID(c.NodeID); err != nil {
-		return err
+		problems = append(problems, err)
 	}
 	if c.DataDir == "" {
-		return errors.New("data-dir is empty; set it")
+		problems = append(problems, errors.New("data-dir is empty; set it"))
 	}
 	if err := c.LogStore.Check(); err != nil {
-		return err
+		problems = append(problems, err)
 	}
 	switch advertised := c.AdvertisePeerAddr; {
 	case !isHostPort(c.HTTPAddr):
-		return fmt.Errorf("HTTP address %q: want host:port", c.HTTPAddr)
+		problems = append(problems, fmt.Errorf("HTTP address %q: want host:port", c.HTTPAddr))
 	case !isHostPort(c.PeerAddr):
-		return fmt.Errorf("peer address %q: want host:port", c.PeerAddr)
+		problems = append(problems, fmt.Errorf("peer address %q: want host:port", c.PeerAddr))
 	case c.RedisAddr != "" && !isHostPort(c.RedisAddr):
-		return fmt.Errorf("Redis address %q: want host:port", c.RedisAddr)
+		problems = append(problems, fmt.Errorf("Redis address %q: want host:port", c.RedisAddr))
 	case advertised != "" && (!isHostPort(advertised) || isUnspecified(advertised) || strings.HasSuffix(advertised, ":0")):
-		return fmt.Errorf("advertised peer address %q: want host:port that other nodes can reach", advertised)
+		problems = append(problems, fmt.Errorf("advertised peer address %q: want host:port that other nodes can reach", advertised))
 	}
 	for _, pattern := range c.RefuseGroups {
 		if strings.HasPrefix(pattern, " ") {
-			return fmt.Errorf("refuse-groups %q: remove the space after the comma", pattern)
+			problems = append(problems, fmt.Errorf("refuse-groups %q: remove the space after the comma", pattern))
 		}
 	}
 	if c.AdvertiseHTTPURL != "" {
 		if u, err := url.Parse(c.AdvertiseHTTPURL); err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
-			return fmt.Errorf("advertised HTTP URL %q: want http://host:port or https://host:port", c.AdvertiseHTTPURL)
+			problems = append(problems, fmt.Errorf("advertised HTTP URL %q: want http://host:port or https://host:port", c.AdvertiseHTTPURL))
 		}
 	}
-	if c.AdvertisePeerAddr == "" && isUnspecified(c.PeerAddr) {
-		return fmt.Errorf("peer address %s means every address of this machine; set advertise-peer-addr to one that other nodes can reach", c.PeerAddr)
+	if c.AdvertisePeerAddr == "" && isHostPort(c.PeerAddr) && isUnspecified(c.PeerAddr) {
+		problems = append(problems, fmt.Errorf("peer address %s means every address of this machine; set advertise-peer-addr to one that other nodes can reach", c.PeerAddr))
 	}
-	if c.AdvertiseHTTPURL == "" && isUnspecified(c.HTTPAddr) {
-		return fmt.Errorf("HTTP address %s means every address of this machine; set advertise-http-url to one that clients can reach", c.HTTPAddr)
+	if c.AdvertiseHTTPURL == "" && isHostPort(c.HTTPAddr) && isUnspecified(c.HTTPAddr) {
+		problems = append(problems, fmt.Errorf("HTTP address %s means every address of this machine; set advertise-http-url to one that clients can reach", c.HTTPAddr))
 	}
-	return nil
+	return errors.Join(problems...)
 }
 
 func (c *Config) validateMembers() error {
+	var problems []error
 	if len(c.InitialCluster) > 0 && len(c.Join) > 0 {
-		return errors.New("initial-cluster and join exclude each other; use initial-cluster on the nodes that bootstrap a new cluster, and join on a node that you add later")
+		problems = append(problems, errors.New("initial-cluster and join exclude each other; use initial-cluster on the nodes that bootstrap a new cluster, and join on a node that you add later"))
 	}
 	if c.LeaderPriority < 0 {
-		return fmt.Errorf("leader priority %d is negative; use 0 here, and a higher one on the nodes that should lead", c.LeaderPriority)
+		problems = append(problems, fmt.Errorf("leader priority %d is negative; use 0 here, and a higher one on the nodes that should lead", c.LeaderPriority))
 	}
 	if c.NonVoter && len(c.Join) == 0 {
-		return errors.New("non-voter needs join, with the address of a member")
+		problems = append(problems, errors.New("non-voter needs join, with the address of a member"))
 	}
 	for _, addr := range c.Join {
 		if !isHostPort(addr) || strings.ContainsAny(addr, "= ") {
-			return fmt.Errorf("join address %q: want host:port", addr)
+			problems = append(problems, fmt.Errorf("join address %q: want host:port", addr))
 		}
 	}
 	seen := map[string]bool{}
 	for _, m := range c.InitialCluster {
 		if err := counter.CheckNodeID(m.ID); err != nil {
-			return fmt.Errorf("initial cluster: %w", err)
+			problems = append(problems, fmt.Errorf("initial cluster: %w", err))
 		}
 		if !isHostPort(m.PeerAddr) {
-			return fmt.Errorf("initial cluster: address %q of %s: want host:port", m.PeerAddr, m.ID)
+			problems = append(problems, fmt.Errorf("initial cluster: address %q of %s: want host:port", m.PeerAddr, m.ID))
 		}
 		if seen[m.ID] || seen[m.PeerAddr] {
-			return fmt.Errorf("initial cluster: %s=%s repeats an ID or address", m.ID, m.PeerAddr)
+			problems = append(problems, fmt.Errorf("initial cluster: %s=%s repeats an ID or address", m.ID, m.PeerAddr))
 		}
 		seen[m.ID], seen[m.PeerAddr] = true, true
 	}
 	if len(c.InitialCluster) > 0 && !seen[c.NodeID] {
-		return fmt.Errorf("node %s is not in the initial cluster; add %s=host:port, or use join for a node that joins later", c.NodeID, c.NodeID)
+		problems = append(problems, fmt.Errorf("node %s is not in the initial cluster; add %s=host:port, or use join for a node that joins later", c.NodeID, c.NodeID))
 	}
-	return nil
+	return errors.Join(problems...)
 }
 
 func (c *Config) validateTimeouts() error {
+	var problems []error
 	for _, d := range []struct {
 		name    string
 		value   time.Duration
@@ -432,55 +439,56 @@ func (c *Config) validateTimeouts() error {
 		{"drain-time", c.DrainTime, 0},
 	} {
 		if d.value < d.minimum {
-			return fmt.Errorf("%s %v is too short; use at least %v", d.name, d.value, d.minimum)
+			problems = append(problems, fmt.Errorf("%s %v is too short; use at least %v", d.name, d.value, d.minimum))
 		}
 	}
 	if c.LeaderLeaseTimeout >= c.HeartbeatTimeout {
-		return fmt.Errorf("leader-lease-timeout %v must be less than heartbeat-timeout %v, so that an old leader steps down before a new one is elected", c.LeaderLeaseTimeout, c.HeartbeatTimeout)
+		problems = append(problems, fmt.Errorf("leader-lease-timeout %v must be less than heartbeat-timeout %v, so that an old leader steps down before a new one is elected", c.LeaderLeaseTimeout, c.HeartbeatTimeout))
 	}
 	if c.ElectionTimeout < c.HeartbeatTimeout {
-		return fmt.Errorf("election-timeout %v must be at least the heartbeat-timeout %v", c.ElectionTimeout, c.HeartbeatTimeout)
+		problems = append(problems, fmt.Errorf("election-timeout %v must be at least the heartbeat-timeout %v", c.ElectionTimeout, c.HeartbeatTimeout))
 	}
 	if c.ConnectionsMax < 0 {
-		return fmt.Errorf("connections-max %d is negative; use 0 for the limit of open files", c.ConnectionsMax)
+		problems = append(problems, fmt.Errorf("connections-max %d is negative; use 0 for the limit of open files", c.ConnectionsMax))
 	}
 	if c.SnapshotThreshold == 0 || c.TrailingLogs == 0 || c.ProposalsMax <= 0 {
-		return errors.New("snapshot-threshold, trailing-logs and proposals-max must be at least 1")
+		problems = append(problems, errors.New("snapshot-threshold, trailing-logs and proposals-max must be at least 1"))
 	}
 	if c.ProposalsMax > ProposalsMaxMax {
-		return fmt.Errorf("proposals-max %d is too large; use at most %d", c.ProposalsMax, ProposalsMaxMax)
+		problems = append(problems, fmt.Errorf("proposals-max %d is too large; use at most %d", c.ProposalsMax, ProposalsMaxMax))
 	}
 	if c.MemoryBytesMax != 0 && c.MemoryBytesMax < memoryBytesMaxMin {
-		return fmt.Errorf("memory-bytes-max %d is too small; it counts bytes, so use %d for 512 MiB", c.MemoryBytesMax, 512<<20)
+		problems = append(problems, fmt.Errorf("memory-bytes-max %d is too small; it counts bytes, so use %d for 512 MiB", c.MemoryBytesMax, 512<<20))
 	}
 	if c.LogBytesMax != 0 && c.LogBytesMax < LogBytesMaxMin {
-		return fmt.Errorf("log-bytes-max %d is too small; use at least %d, or 0 for no limit", c.LogBytesMax, LogBytesMaxMin)
+		problems = append(problems, fmt.Errorf("log-bytes-max %d is too small; use at least %d, or 0 for no limit", c.LogBytesMax, LogBytesMaxMin))
 	}
 	if c.WatchEventsMax <= 0 || c.WatchBytesMax <= 0 || c.MaxWatchers <= 0 {
-		return errors.New("watch-events-max, watch-bytes-max and max-watchers must be at least 1")
+		problems = append(problems, errors.New("watch-events-max, watch-bytes-max and max-watchers must be at least 1"))
 	}
-	return nil
+	return errors.Join(problems...)
 }
 
 func (c *Config) validateLimits() error {
+	var problems []error
 	for _, limit := range []struct {
 		name  string
 		value int
 	}{{"user-mutations-max", c.UserMutationsMax}, {"user-reads-max", c.UserReadsMax}} {
 		if limit.value < 0 || limit.value > ratelimit.CallsMaxMax {
-			return fmt.Errorf("%s %d is out of range; use 1 to %d, or 0 for no limit", limit.name, limit.value, ratelimit.CallsMaxMax)
+			problems = append(problems, fmt.Errorf("%s %d is out of range; use 1 to %d, or 0 for no limit", limit.name, limit.value, ratelimit.CallsMaxMax))
 		}
 	}
 	if c.CPUs < 0 {
-		return errors.New("CPUs must not be negative; use 0 for GOMAXPROCS")
+		problems = append(problems, errors.New("CPUs must not be negative; use 0 for GOMAXPROCS"))
 	}
 	if c.UserOperationsMax < 0 || c.UserWatchersMax < 0 {
-		return errors.New("user-operations-max and user-watchers-max must not be negative; use 0 for no limit")
+		problems = append(problems, errors.New("user-operations-max and user-watchers-max must not be negative; use 0 for no limit"))
 	}
 	if w := c.UserCallsWindow; w < time.Second || w > ratelimit.WindowMax || w%time.Second != 0 {
-		return fmt.Errorf("user-calls-window %v is not valid; use whole seconds from 1s to %v", w, ratelimit.WindowMax)
+		problems = append(problems, fmt.Errorf("user-calls-window %v is not valid; use whole seconds from 1s to %v", w, ratelimit.WindowMax))
 	}
-	return quota.Validate(c.PrefixBytesMax)
+	return errors.Join(append(problems, quota.Validate(c.PrefixBytesMax))...)
 }
 
 // isHostPort reports whether addr is host:port with a port from 0 to 65535. The host may be empty.

@@ -19,7 +19,10 @@ const examples = `  # One node on loopback: clients on 127.0.0.1:8101, data in .
 
   # A node that joins later
   tally serve --node-id n4 --data-dir /var/lib/tally --insecure \
-    --http-addr 10.0.0.4:8101 --peer-addr 10.0.0.4:9101 --join 10.0.0.1:9101`
+    --http-addr 10.0.0.4:8101 --peer-addr 10.0.0.4:9101 --join 10.0.0.1:9101
+
+  # Before a restart or an upgrade: list all problems in the settings and rules, and start nothing
+  tally serve --config /etc/tally/tally.yaml --check`
 
 const closing = `Each setting is taken from the first of these that has it:
   1. its flag                       --node-id n1
@@ -31,7 +34,7 @@ SIGHUP reloads the certificates, the keys that verify tokens, the rules and the 
 --config file, it reloads only log-level and prefix-bytes-max.
 
 Exit codes:
-  0    stopped cleanly after SIGINT or SIGTERM
+  0    stopped cleanly after SIGINT or SIGTERM, or --check found no problem
   1    could not start, or could not stop cleanly
   2    crashed because of a bug; please report the output
   64   wrong flags, environment or configuration file; correct them before a restart
@@ -44,6 +47,9 @@ func (p *Program) Command() *cobra.Command {
 	s := defaultSettings()
 	groups := s.flagGroups()
 	flags := flagSet(groups)
+	// This flag is no setting: in the environment or a file, it would keep every node from starting.
+	actions := flagGroup{Title: "Instead of running a node", Flags: pflag.NewFlagSet("actions", pflag.ContinueOnError)}
+	onlyCheck := actions.Flags.Bool("check", false, "validate the settings, rules, keys and certificates, list all problems, and exit; touches neither data nor ports")
 	c := &cobra.Command{
 		Use:     "serve",
 		Short:   "Run a node of a Tally cluster",
@@ -56,6 +62,9 @@ func (p *Program) Command() *cobra.Command {
 		},
 		RunE: func(c *cobra.Command, _ []string) error {
 			ctx := c.Context()
+			if *onlyCheck {
+				return stopInTime(ctx, s.Node, func() error { return p.check(&s, flags) })
+			}
 			err := stopInTime(ctx, s.Node, func() error {
 				if err := s.resolve(flags, p.Environ); err != nil {
 					return UsageError{err}
@@ -72,12 +81,13 @@ func (p *Program) Command() *cobra.Command {
 		SilenceUsage:  true,
 	}
 	c.Flags().AddFlagSet(flags)
+	c.Flags().AddFlagSet(actions.Flags)
 	c.SetOut(p.Stdout)
 	c.SetErr(p.Stderr)
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return UsageError{fmt.Errorf("%w\nAll settings: tally serve --help", ExplainFlagError(c, err))}
 	})
-	c.SetHelpFunc(func(*cobra.Command, []string) { fmt.Fprint(p.Stdout, help(groups)) })
+	c.SetHelpFunc(func(*cobra.Command, []string) { fmt.Fprint(p.Stdout, help(append(groups, actions))) })
 	return c
 }
 

@@ -69,11 +69,7 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 	}
 	var stopping sync.Once // later callers block here until the process has ended
 	config.Fatal = func(err error) { stopping.Do(func() { p.failStop(err, logs) }) }
-	if err := config.Validate(); err != nil {
-		return UsageError{err}
-	}
-	mounts, _ := os.ReadFile(mountsFile) // a system without this file has no systemd
-	if err := checkPrivateDirectories(config, string(mounts), logger); err != nil {
+	if err := validate(config, logger); err != nil {
 		return UsageError{err}
 	}
 

@@ -107,7 +107,7 @@ func (s *settings) flagGroups() []flagGroup {
 			f.StringSliceVar(&c.JWTKeyFiles, "jwt-key-file", c.JWTKeyFiles, "`file` with public keys that verify tokens (RSA, EC or Ed25519), as PEM, certificates or JWKS; repeatable")
 			f.StringVar(&c.JWTIssuer, "jwt-issuer", c.JWTIssuer, "required issuer (iss) of tokens (default: any)")
 			f.StringVar(&c.JWTAudience, "jwt-audience", c.JWTAudience, "required audience (aud) of tokens (default: tokens with an audience are refused)")
-			f.StringVar(&c.UserRulesFile, "user-rules-file", c.UserRulesFile, "YAML `file` with the rules for callers with the role user; anything that no rule allows is refused (default: only what the claims groups and may of a token allow)")
+			f.StringVar(&c.UserRulesFile, "user-rules-file", c.UserRulesFile, "YAML `file` with the rules for callers with the role user; anything that no rule allows is refused (default: users may do nothing)")
 			f.StringVar(&c.RevokedTokensFile, "revoked-tokens-file", c.RevokedTokensFile, "YAML `file` that lists users whose older tokens are revoked, each with a cutoff time; SIGHUP reloads it")
 			f.StringVar(&c.MetricsFor, "metrics-for", c.MetricsFor, "who may read /metrics: anyone, admin or nobody")
 			f.BoolVar(&c.Insecure, "insecure", c.Insecure, "allow clients without tokens or TLS, and nodes without TLS, on addresses other than loopback or behind a proxy")
