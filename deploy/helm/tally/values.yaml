@@ -31,7 +31,7 @@ tls:
 tokens:
   # Your own Secret, whose key "secret" signs tokens. By default the chart makes one.
   secretName: ""
-  # The text of a file with rules for users. Without rules, a user's token needs "groups" or "may".
+  # The text of a file with rules for users. Without rules, the role user may do nothing.
   rules: ""
   # The text of a file of revoked tokens. A change restarts the pods, one after the other.
   revoked: ""

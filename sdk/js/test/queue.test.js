@@ -30,6 +30,7 @@ async function start(t, { operationsMax = 20, amountMax = Infinity } = {}) {
       const at = batch && { operation }
       draft[group] = (draft[group] ?? 0) + Number(counters.n)
       if (group === 'secret' || draft[group] - (values[group] ?? 0) > amountMax) return problem('forbidden', { status: 403, ...at })
+      if (group === 'closed') return problem('group_closed', { status: 409, revision: 1, ...at })
       if (draft[group] > max) return problem('out_of_bounds', { status: 409, revision: 1, value: String(draft[group] - Number(counters.n)), ...at })
       results.push({ group, counters: { n: String(draft[group]) } })
     }
@@ -96,6 +97,13 @@ for (const limits of [{ operationsMax: 3 }, { amountMax: 10 }, { amountMax: 1 }]
     assert.deepEqual(await outcomes(range(30).map(() => tally.increase('g', 'n'))), range(30).map((i) => i + 1))
   })
 }
+
+test('the taps in a closed group are refused together, and are not sent again', async (t) => {
+  const { tally, sizes } = await start(t)
+  const calls = ['a', 'closed', 'closed', 'a', 'closed'].map((group) => tally.increase(group, 'n'))
+  assert.deepEqual(await outcomes(calls), [1, 'group_closed', 'group_closed', 2, 'group_closed'])
+  assert.deepEqual(sizes(), [5, 2])
+})
 
 test('a change that leaves its batch has an unknown outcome, and its key settles it', async (t) => {
   const { node, tally, mute, values } = await start(t)
