@@ -1666,7 +1666,7 @@ components:
         `groups`, a list of patterns such as `room:*` or `user:{sub}`, and `may`, some of `read`, `watch`, `increase`,
         `decrease`, `set`, `delete` and `list`. Without a valid token the status is 401, and if the token does not allow the
         request 403. With `--identity none` everybody may do everything.
-        On nodes without `--user-rules-file`, a token with the role `user` allows nothing unless it has one of these claims.
+        The role `user` may do only what a rule in `--user-rules-file` allows, and the claims can only narrow that.
         With `--usersig-users`, a UserSig is accepted too, with the role `user`.
 
   parameters:

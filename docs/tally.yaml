@@ -97,7 +97,7 @@ tls-terminated: false
 identity: none
 
 # Allow identity none, tokens without TLS, and nodes without TLS on addresses other
-# than loopback. Also allow identity none with the settings for a proxy, or with a UserSig key.
+# than loopback. Also allow identity none behind a proxy, or with a UserSig key.
 insecure: false
 
 # Secret of HS256 tokens: at least 32 bytes, in a file that other users cannot read.
@@ -116,8 +116,7 @@ jwt-issuer: ""
 jwt-audience: ""
 
 # What callers with the role user may do (docs/using/rules.md). Everything else is refused.
-# Without this file, a user may do nothing, unless one of Tally's own tokens has the claim
-# "groups" or "may".
+# Without this file, a user may do nothing.
 user-rules-file: ""
 
 # Users whose older tokens are refused (docs/operating/audit.md). SIGHUP reloads the file.

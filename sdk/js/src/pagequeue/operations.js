@@ -48,6 +48,13 @@ export function sameCounter(a, b) {
   return a.group === b.group && keysOf(a).some((key) => keysOf(b).includes(key))
 }
 
+/** @type {(a: Operation, b: Operation) => boolean} reports whether the nodes certainly apply the same rules to both */
+export function sameRule(a, b) {
+  const verbOf = (/** @type {Operation} */ { op, user, ttl, counters = {} }) =>
+    (user === undefined ? [op, ttl, Object.values(counters).map((amount) => amount < 0)] : 'contribute')
+  return a.group === b.group && JSON.stringify([verbOf(a), keysOf(a)]) === JSON.stringify([verbOf(b), keysOf(b)])
+}
+
 /**
  * Reports whether a later operation leaves nothing of an earlier one. Only an equal one is sure to:
  * a rule may keep the best of two values, or let a vote withdraw another answer.

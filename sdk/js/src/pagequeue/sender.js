@@ -6,7 +6,7 @@ import { isRefused } from '../transport/request.js'
 import { KEY_AGE_MAX_MS, NEW_KEYS_MAX } from '../calls/caller.js'
 import { batchRequest, byCaller, singleRequest } from '../requests/change.js'
 import { Flight } from './flight.js'
-import { cancelRequests } from './operations.js'
+import { cancelRequests, sameRule } from './operations.js'
 import { Pace } from './pace.js'
 import { mintUUIDv7 } from '../calls/uuidv7.js'
 
@@ -296,7 +296,7 @@ export class Sender {
    */
   #refused(change, error, proven) {
     const { batch } = change.item
-    const culprit = batch && culpritOf(batch.operations, error)
+    const culprit = batch && (isClosedTo(batch.operations, batch.place, error) ? batch.place : culpritOf(batch.operations, error))
     if (batch && batch.place !== culprit && error.status !== 401) {
       if (culprit === undefined) this.#shrinkBatch(batch.operations.length, error)
       if (!proven && !(change.isDesiredState && change.durable)) return change.finish() // it may have counted
@@ -336,6 +336,11 @@ const isRefusedByNode = (error) => isRefused(error) && error.reason !== 'unreach
 
 /** @type {(error: any) => boolean} reports whether a leftover must be tried again */
 const isUnsettled = (error) => error?.reason === 'outcome_unknown'
+
+/** @type {(operations: Operation[], index: number, error: TallyError) => boolean} sending that operation again would be useless */
+function isClosedTo(operations, index, { reason, operation }) {
+  return reason === 'group_closed' && operation !== undefined && sameRule(operations[operation], operations[index])
+}
 
 /**
  * Returns the index of the operation that would get this refusal alone, too. That is not certain
