@@ -26,6 +26,7 @@
 //	decision.go     the premises of a transaction, and its reply
 //	internal/groups the counters of all groups, in memory and in snapshots
 //	idempotency.go  the table of completed requests, and which of them are evicted
+//	spent.go        idempotency keys that have no result in that table, but must be refused
 //	limits.go       the limits of that table; limits_jepsen.go has smaller ones for tests
 //	ledger.go       shares of counters, which can be undone; readshares.go reads them
 //	quotas.go       the totals of memory quotas; ledgercharges.go charges for shares

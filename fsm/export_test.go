@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"encoding/binary"
 
 	"tally/counter"
@@ -11,12 +12,14 @@ import (
 // production.
 type Limits struct {
 	Entries, ResultBytes, AgedPerCommand int
+	Spent                                int // 0 for the limit of the product
 }
 
 // NewMachineWithin returns a machine with these limits.
 func NewMachineWithin(config Config, l Limits) *Machine {
 	limits := productLimits()
 	limits.entriesMax, limits.resultBytesMax, limits.evictionsPerCommandMax = l.Entries, l.ResultBytes, l.AgedPerCommand
+	limits.spentMax = cmp.Or(l.Spent, limits.spentMax)
 	return newMachine(config, limits)
 }
 

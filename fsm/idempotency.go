@@ -21,6 +21,8 @@ type idempotencyLimits struct {
 	// evictionsPerCommandMax bounds how many old entries one command evicts. Without this limit,
 	// the first command after an idle period would be slow.
 	evictionsPerCommandMax int
+	// spentMax bounds the spent keys together with the entries whose keys have no timestamp.
+	spentMax int
 }
 
 // These limits and the limits in limits.go must be the same on every node. Changing any of them
@@ -28,6 +30,9 @@ type idempotencyLimits struct {
 const (
 	IdempotencyResultBytesMax = 128 << 20
 	IdempotencyAheadMaxMs     = 60 * 1000
+	// IdempotencySpentMax is the most spent keys, counting the entries that can become spent. A key
+	// stays for up to 12 minutes, so this allows 11,650 keys without a timestamp per second.
+	IdempotencySpentMax = 8 << 20
 
 	idempotencyEvictionsPerCommandMax = 256
 )
@@ -43,6 +48,7 @@ func productLimits() idempotencyLimits {
 		untimedAgeMaxMs:        idempotencyUntimedAgeMaxMs,
 		aheadMaxMs:             IdempotencyAheadMaxMs,
 		evictionsPerCommandMax: idempotencyEvictionsPerCommandMax,
+		spentMax:               IdempotencySpentMax,
 	}
 }
 
@@ -63,6 +69,9 @@ func productLimits() idempotencyLimits {
 // because the order comes from the key itself. With any other order, a retry could arrive
 // after the eviction of its entry and look like a first attempt.
 //
+// A key without a timestamp has no such protection. From spentLevel on, it therefore stays spent until
+// it is ageMaxMs old; see spent.go.
+//
 // Eviction can lag a few commands behind the watermark. An entry answers retries for as long as it
 // is in the table, even below the watermark.
 type idempotency struct {
@@ -70,6 +79,7 @@ type idempotency struct {
 	// The two kinds of key are kept apart, because they expire at different ages. Snapshots and the hash
 	// treat both maps as one.
 	timed, untimed sorted.Map
+	spent          sorted.Map // see spent.go
 	// keyTimes maps each key without a timestamp to the time of its entry, which is needed to find
 	// the entry. It is derived from untimed, so snapshots omit it.
 	keyTimes    map[digest]int64
@@ -79,8 +89,8 @@ type idempotency struct {
 	// later time is not in the table. That spares most first attempts the search.
 	newest [keyBuckets]int64
 
-	// early is the last key without a timestamp that was evicted before ageMaxMs. A retry with
-	// such a key counts again. Only metrics read it, so snapshots and the hash omit it.
+	// early is the last key without a timestamp that was evicted before ageMaxMs, if that was a
+	// danger; see evictForRoom. Only metrics read it, so snapshots and the hash omit it.
 	early eviction
 
 	record []byte // buffer for the next entry
@@ -96,7 +106,7 @@ func bucketOf(key digest) int { return int(binary.BigEndian.Uint16(key[:])) % ke
 
 func newIdempotency(limits idempotencyLimits) *idempotency {
 	empty := sorted.Map{Options: sorted.Options{Hashed: true}}
-	return &idempotency{limits: limits, timed: empty, untimed: empty, keyTimes: make(map[digest]int64)}
+	return &idempotency{limits: limits, timed: empty, untimed: empty, spent: empty, keyTimes: make(map[digest]int64)}
 }
 
 // entriesOf returns the map for one kind of key.
@@ -109,7 +119,7 @@ func (t *idempotency) entriesOf(untimed bool) *sorted.Map {
 
 func (t *idempotency) len() int { return t.timed.Len() + t.untimed.Len() }
 
-func (t *idempotency) hash() uint64 { return t.timed.Hash() + t.untimed.Hash() }
+func (t *idempotency) hash() uint64 { return t.timed.Hash() + t.untimed.Hash() + t.spent.Hash() }
 
 // freeze returns the entries as they are now, in order. They can be read while the table changes.
 func (t *idempotency) freeze() iter.Seq2[[]byte, []byte] {
@@ -243,9 +253,22 @@ func (t *idempotency) remember(f *fingerprint, timeMs int64, level Level, e entr
 	}
 	t.put(&e)
 	for t.isOverfull(level) {
-		if madeMs, untimed := t.evictFirst(t.oldest()); untimed && timeMs-madeMs < t.limits.ageMaxMs {
-			t.early = eviction{timeMs: timeMs, ageMs: max(1, timeMs-madeMs)}
-		}
+		t.evictForRoom(timeMs, level)
+	}
+}
+
+// evictForRoom evicts the oldest entry of a full table at log time timeMs.
+func (t *idempotency) evictForRoom(timeMs int64, level Level) {
+	e := t.evictFirst(t.oldest())
+	if !e.untimed || timeMs-e.timeMs >= t.limits.ageMaxMs {
+		return
+	}
+	if level >= spentLevel {
+		t.spend(e.key, e.timeMs)
+	}
+	// The operator must act if a retry can count twice, or if new keys may soon be refused.
+	if level < spentLevel || t.spendable() > t.limits.spentMax/2 {
+		t.early = eviction{timeMs: timeMs, ageMs: max(1, timeMs-e.timeMs)}
 	}
 }
 
@@ -286,8 +309,10 @@ func (t *idempotency) added(e *entry) {
 	*newest = max(*newest, e.timeMs)
 }
 
-// evictAged evicts up to evictionsPerCommandMax entries that are too old at log time timeMs.
+// evictAged evicts up to evictionsPerCommandMax entries that are too old at log time timeMs, and all
+// spent keys that are.
 func (t *idempotency) evictAged(timeMs int64, level Level) {
+	t.dropSpent(timeMs)
 	untimedAgeMaxMs := t.limits.ageMaxMs
 	if level >= 8 {
 		untimedAgeMaxMs = t.limits.untimedAgeMaxMs
@@ -313,9 +338,9 @@ func (t *idempotency) oldest() *sorted.Map {
 	return t.entriesOf(timed == nil || untimed != nil && bytes.Compare(untimed, timed) < 0)
 }
 
-// evictFirst evicts the oldest entry of one of the table's maps. It returns the entry's time, and
-// whether its key has none.
-func (t *idempotency) evictFirst(entries *sorted.Map) (timeMs int64, untimed bool) {
+// evictFirst evicts the oldest entry of one of the table's maps. It returns the entry without its
+// result.
+func (t *idempotency) evictFirst(entries *sorted.Map) entry {
 	key, record := entries.First()
 	e := parseEntry(key, record)
 	t.resultBytes -= len(e.result)
@@ -324,5 +349,6 @@ func (t *idempotency) evictFirst(entries *sorted.Map) (timeMs int64, untimed boo
 	}
 	t.watermark = max(t.watermark, e.timeMs)
 	entries.DeleteFirst()
-	return e.timeMs, e.untimed
+	e.result = nil
+	return e
 }

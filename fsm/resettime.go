@@ -18,8 +18,8 @@ import (
 // times instead. Deduplication IDs always keep their deadlines, because an ID that expires early
 // lets a write count twice.
 //
-// Every key in the idempotency table is still answered or refused afterwards, at any later time. So
-// is every evicted UUIDv7, unless its own timestamp is in the future. The state has no trace of such
+// Every key in the idempotency table is still answered or refused afterwards, at any later time. Spent
+// keys stay spent. Every evicted UUIDv7 is refused too, unless its own timestamp is in the future. The state has no trace of such
 // a key, so nothing can tell it from a new key once its timestamp is current. If there may be any,
 // unguardedMs is the latest timestamp that they can have, in Unix milliseconds. Otherwise it is 0.
 //
@@ -101,6 +101,7 @@ func (s *state) resetKeys(r timeReset) {
 		}
 		table.put(&e)
 	}
+	table.inheritSpent(old, r.toMs)
 	s.idempotency = table
 }
 

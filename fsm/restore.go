@@ -34,24 +34,26 @@ func readState(source io.Reader, limits idempotencyLimits, highest Level) (*stat
 
 // loader builds a state section by section.
 type loader struct {
-	sections             sectionReader
-	state                *state
-	groups               groups.Loader
-	timed, untimed       *sorted.Builder // of the idempotency table
-	holds, contributions *ledgerLoader
-	ids                  idLoader
+	sections              sectionReader
+	state                 *state
+	groups                groups.Loader
+	timed, untimed, spent *sorted.Builder // of the idempotency table
+	holds, contributions  *ledgerLoader
+	ids                   idLoader
 
 	// Expected values from the meta section, which finish verifies.
 	groupCount   uint64
 	requestCount uint64
 	stateHash    uint64
 
-	lastRequest []byte // the key of the previous request, to check the order
+	lastRequest []byte              // the key of the previous request, to check the order
+	lastSpent   [spentKeyBytes]byte // likewise
 }
 
 func newLoader(s *state) *loader {
 	return &loader{state: s, groups: groups.Loader{Store: s.groups},
 		timed: sorted.NewBuilder(s.idempotency.timed.Options), untimed: sorted.NewBuilder(s.idempotency.untimed.Options),
+		spent: sorted.NewBuilder(s.idempotency.spent.Options),
 		holds: newLedgerLoader(s, &s.holds, "hold"), contributions: newLedgerLoader(s, &s.contributions, "contribution"),
 		ids: idLoader{entries: sorted.NewBuilder(s.ids.entries.Options)}}
 }
@@ -64,6 +66,9 @@ func (l *loader) sectionReaders(level Level) map[sectionKind]func(*reader) {
 	}
 	if level >= onceLevel {
 		readers[sectionIDs] = l.ids.load
+	}
+	if level >= spentLevel {
+		readers[sectionSpent] = l.spentKeys
 	}
 	if level >= epochLevel {
 		readers[sectionEpochs] = l.epochs
@@ -281,6 +286,7 @@ func (l *loader) finish(content string) error {
 // complete puts what the sections after the groups had into the state.
 func (l *loader) complete() {
 	l.state.idempotency.timed, l.state.idempotency.untimed = l.timed.Map(), l.untimed.Map()
+	l.state.idempotency.spent = l.spent.Map()
 	l.state.ids.entries = l.ids.entries.Map()
 	l.holds.finish()
 	l.contributions.finish()

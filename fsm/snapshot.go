@@ -35,7 +35,7 @@ const snapshotMagic = "TALLYFSM"
 //	+------+---------------+---------------+---------+
 //	                         of kind, length and content
 //
-// Sections are sorted by kind. The kinds 3 to 6 and 8 may each span several sections. The
+// Sections are sorted by kind. The kinds 3 to 6, 8 and 9 may each span several sections. The
 // contents are encoded as in package wire:
 //
 //	 1 meta     applied index uvarint, applied term uvarint, log time varint,
@@ -59,6 +59,8 @@ const snapshotMagic = "TALLYFSM"
 //	            name text, prefix text, key text
 //	 8 IDs      level 6, absent if there are none; until the section ends, sorted:
 //	            length uvarint, then an entry as described in ids.go
+//	 9 spent    level 9, absent if there are none; see spent.go:
+//	            deadline uint64, then until the section ends, sorted: 8 bytes of a key's digest
 //	12 epochs   level 6, absent if there are none; until the section ends, oldest first:
 //	            last revision of the epoch before uvarint, tag uint32
 //	15 end      nothing
@@ -75,13 +77,14 @@ const (
 	sectionContributions sectionKind = 6
 	sectionRankings      sectionKind = 7
 	sectionIDs           sectionKind = 8
+	sectionSpent         sectionKind = 9
 	sectionEpochs        sectionKind = 12
 	sectionEnd           sectionKind = 15
 )
 
 const (
 	sectionHeaderBytes = 9
-	// sectionBytes is the size at which a section of the kinds 3 to 6 and 8 ends.
+	// sectionBytes is the size at which a section of the kinds 3 to 6, 8 and 9 ends.
 	sectionBytes = 256 << 10
 	// sectionBytesMax is the largest section that a reader accepts. It allows for a full section
 	// plus the largest possible result: BatchOperationsMax * GroupCountersMax values of 32 bytes.
@@ -135,6 +138,7 @@ func (s *snapshot) write(sink io.Writer) error {
 		w.section(sectionRankings, rankings)
 	}
 	w.records(sectionIDs, s.view.ids.From(nil))
+	w.spentKeys(s.view.spent)
 	if epochs := s.view.header.epochs; len(epochs) > 0 {
 		w.section(sectionEpochs, epochs.append(nil))
 	}

@@ -35,6 +35,9 @@ func numberIn(t *testing.T, pattern string, text []byte, err error) int {
 	return int(number)
 }
 
+// noRoomForKeys is in the refusal for a key beyond fsm.IdempotencySpentMax.
+const noRoomForKeys = "no room to remember"
+
 // fullNode is a node whose state and idempotency table a test fills.
 type fullNode struct {
 	*launch.Node
@@ -65,7 +68,7 @@ func (n fullNode) post(path, field string, item func(i int) string) (response st
 	await.True(n.t, "the node to accept "+path, func() bool {
 		body, err := n.send(http.MethodPost, path, `{"`+field+`":[`+strings.Join(items, ",")+`]}`)
 		response = string(body)
-		return err == nil && !strings.Contains(response, `"status":50`)
+		return err == nil && (!strings.Contains(response, `"status":50`) || strings.Contains(response, noRoomForKeys))
 	})
 	return response
 }
@@ -89,6 +92,7 @@ func (n fullNode) wantPeakBelow(limitMiB int, when string) {
 
 // TestFullIdempotencyTableFitsTheChart: keys without a timestamp last a day, so even a quiet cluster
 // fills its table. The node also has a full state, and results that reach the table's limit of bytes.
+// Spent keys come last. They reach their limit only if the node applies about 12,000 writes per second.
 func TestFullIdempotencyTableFitsTheChart(t *testing.T) {
 	values, err := os.ReadFile("../../deploy/helm/tally/values.yaml")
 	limitMiB := numberIn(t, `limits: \{ memory: (\d+)Gi \}`, values, err) << 10
@@ -139,11 +143,19 @@ func TestFullIdempotencyTableFitsTheChart(t *testing.T) {
 	}
 	n.wantPeakBelow(limitMiB, "with a full table")
 
+	lastRound := rounds
+	for !strings.Contains(sendKeys(lastRound+1), noRoomForKeys) {
+		if lastRound++; lastRound > 2*fsm.IdempotencySpentMax/1000 {
+			t.Fatalf("this machine is too slow: %d keys are spent", n.metric("tally_fsm_idempotency_spent_keys"))
+		}
+	}
+	n.wantPeakBelow(limitMiB, fmt.Sprint("with ", n.metric("tally_fsm_idempotency_spent_keys"), " spent keys"))
+
 	if _, err := n.Process.End(syscall.SIGTERM, time.Minute); err != nil {
 		t.Fatal(err)
 	}
 	start()
-	if response := sendKeys(rounds); strings.Count(response, `"replayed":true`) != 1000 {
+	if response := sendKeys(lastRound); strings.Count(response, `"replayed":true`) != 1000 {
 		t.Errorf("after a restart, the retries get %.500s", response)
 	}
 	n.wantPeakBelow(limitMiB, "after a restart")
