@@ -73,24 +73,6 @@ func TestLargestReplies(t *testing.T) {
 	})
 }
 
-// TestReplaysAreLimited: the replies to repeated changes count as reads, so a user cannot repeat a
-// change without limit.
-func TestReplaysAreLimited(t *testing.T) {
-	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		header := map[string]string{"X-Tally-User": "ann", "Idempotency-Key": newKey(time.Now())}
-		first := attemptAs(c.Node("n1"), header, 1)
-		wantAdmitted(t, first, "mutations", callsMax-1)
-		for i := range callsMax {
-			wantReplayed(t, attemptAs(c.Nodes()[i%3], header, 1), first)
-		}
-		for _, n := range c.Nodes() {
-			wantRefused(t, attemptAs(n, header, 1), "reads")
-		}
-		time.Sleep(callsWindow)
-		wantReplayed(t, attemptAs(c.Node("n2"), header, 1), first)
-	})
-}
-
 // TestLimitedBatchesAreSmall sends batches of users with and without a call limit.
 func TestLimitedBatchesAreSmall(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {

@@ -247,19 +247,17 @@ func TestRefusedProposalsAreGivenBack(t *testing.T) {
 	})
 }
 
-// A retry that is answered with the earlier result counts as a read.
+// A retry that is answered with the earlier result counts towards no limit, and no limit refuses it.
 func TestARetryIsNotCountedAgain(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		header := map[string]string{"X-Tally-User": "ann", "Idempotency-Key": newKey(time.Now())}
 		first := attemptAs(c.Node("n1"), header, 1)
 		wantAdmitted(t, first, "mutations", callsMax-1)
-		reads := callsMax
 		retry := func() {
 			for _, n := range c.Running() {
-				reply := attemptAs(n, header, 1)
-				wantReplayed(t, reply, first)
-				reads--
-				wantQuota(t, reply, "reads", reads)
+				for range callsMax + 1 {
+					wantReplayed(t, attemptAs(n, header, 1), first)
+				}
 			}
 		}
 		retry()
@@ -270,7 +268,6 @@ func TestARetryIsNotCountedAgain(t *testing.T) {
 		retry() // a user at the limit still learns the result of earlier calls
 		c.WaitLeader().Crash()
 		c.WaitLeader()
-		reads = callsMax // a new leader begins to count them from zero
 		retry()
 
 		// A refused attempt has not used the key.

@@ -366,15 +366,9 @@ func (q *Proposer) refuse(p *proposal, err *counter.Error) {
 	}
 }
 
-// replay answers a retry with the result that the state machine remembers. The retry
-// counts as a read, not as a mutation, because it adds no entry to the log.
+// replay answers a retry with what the state machine knows about its key. No rate limit applies. A
+// browser resends requests unnoticed, so its page would take the refusal for proof that the write failed.
 func (q *Proposer) replay(p *proposal, applied *fsm.Applied) {
-	quota, refusal := q.Limits.AdmitRead(q.Limits.Reads, p.mutation.Caller)
-	if refusal != nil {
-		q.refuse(p, refusal)
-		return
-	}
-	setQuota(applied, quota)
 	q.forget(p)
 	q.Metrics.Replayed.Inc()
 	if applied.Err != nil && applied.Err.ServerTimeMs != 0 {
