@@ -15,7 +15,8 @@ import (
 )
 
 // TestAbandonedCommandsAreDropped: a client that times out during an election hangs up and resends its
-// command. The attempts that it has left behind must not be applied as well.
+// command. The attempts that it has left behind must not be applied as well. A client that closes
+// without waiting resends nothing, so its command must be applied.
 func TestAbandonedCommandsAreDropped(t *testing.T) {
 	check := func(err error) {
 		t.Helper()
@@ -65,7 +66,16 @@ func TestAbandonedCommandsAreDropped(t *testing.T) {
 		// The increase is still unread while the first command waits.
 		"GET k\n" + strings.Repeat("PING\n", 2000) + "INCR k",
 	} {
-		abandoned = append(abandoned, hangUp(open(commands)))
+		abandoned = append(abandoned, open(commands))
+	}
+	for range 5 {
+		check(open("INCR forgotten").Close())
+	}
+	nc := hangUp(open("INCR nc"))
+	began := time.Now()
+	await.True(t, "the clients' timeout", func() bool { return time.Since(began) > 500*time.Millisecond })
+	for _, c := range abandoned {
+		hangUp(c)
 	}
 	patient := open("INCR patient")
 	check(other.Start())
@@ -78,6 +88,12 @@ func TestAbandonedCommandsAreDropped(t *testing.T) {
 		}
 	}
 	patient.expect("EXISTS k", "0")
+	nc.check(nc.reply(), "2")
+	await.True(t, "the writes of the clients that did not wait", func() bool {
+		_, err := io.WriteString(patient.Conn, encode("INCRBY forgotten 0"))
+		check(err)
+		return patient.reply() == "5"
+	})
 }
 
 func isCandidate(n *launch.Node) bool {
