@@ -9,6 +9,12 @@ import { tokenWith } from './fakenode.js'
  * @typedef {import('../types/index.d.ts').FetchInit} FetchInit
  * @typedef {{status: number, body: any, headers?: Record<string, string>}} Answer
  *
+ * @typedef {object} Fate of a request
+ * @property {number} [delayMs] on its way to the node
+ * @property {Answer} [answer] replaces the cluster, which does not see the request
+ * @property {boolean} [lost] its response is lost
+ * @property {number} [copyMs] when a copy reaches the cluster, whose response nobody sees
+ *
  * @typedef {object} Tab
  * @property {'shown' | 'cached' | 'suspended' | 'closed'} state
  * @property {boolean} [hidden]
@@ -35,6 +41,10 @@ export class Cluster {
   /** Groups that no rule allows. Another rule limits the operations on "claps" in one request. */
   forbidden = ['secret']
   limited = true
+  /** Whether a key that was refused for being ahead stays refused, as from cluster level 9 on. */
+  spendsKeys = true
+  /** @type {Set<string>} */
+  #spent = new Set()
   /** @type {{user: string, operation: any, atMs: number}[]} */
   log = []
   /** @type {Map<string, {request: string, answer: Answer}>} */
@@ -58,7 +68,9 @@ export class Cluster {
 
     const key = headers['Idempotency-Key']
     const ageMs = nowMs - timeOfUUIDv7(key)
-    if (ageMs >= KEY_AGE_MAX_MS || -ageMs > KEY_AHEAD_MAX_MS) return problem('idempotency_key_expired', 422, { revision: 1, serverTimeMs: nowMs })
+    const isAhead = -ageMs > KEY_AHEAD_MAX_MS
+    if (isAhead && this.spendsKeys && -ageMs <= KEY_AHEAD_MAX_MS + KEY_AGE_MAX_MS) this.#spent.add(sub + key)
+    if (ageMs >= KEY_AGE_MAX_MS || isAhead || this.#spent.has(sub + key)) return problem('idempotency_key_expired', 422, { revision: 1, serverTimeMs: nowMs })
     const request = `${path} ${headers['If-Match']} ${body}`
     const first = this.#keys.get(sub + key)
     if (first) return first.request === request ? first.answer : problem('idempotency_key_reused', 422, { revision: 1 })
@@ -132,7 +144,7 @@ export class Browser {
   /** By how much the device's clock is wrong. */
   skewMs = 0
   online = true
-  /** @type {(path: string) => {delayMs?: number, lost?: boolean, answer?: Answer}} what happens to the next request; lost is about its response */
+  /** @type {(path: string) => Fate} what happens to the next request */
   fate = () => ({})
   /** @type {(init: FetchInit) => void} sees each request when a tab makes it */
   sending = () => {}
@@ -247,7 +259,8 @@ export class Browser {
     this.sending(init)
     if (!this.online) return void this.#after(400, tab, fail)
     const { pathname } = new URL(url)
-    const { delayMs = 20, lost, answer } = this.fate(pathname)
+    const { delayMs = 20, lost, answer, copyMs } = this.fate(pathname)
+    if (copyMs !== undefined) this.#after(copyMs, undefined, () => this.cluster.answer(pathname, init, this.nowMs))
     this.#after(delayMs, undefined, () => {
       const { status, body, headers } = answer ?? this.cluster.answer(pathname, init, this.nowMs)
       const all = new Map(Object.entries({ ...headers, 'X-Tally-Cluster': 'c' }))

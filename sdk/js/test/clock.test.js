@@ -20,14 +20,14 @@ inBrowser('a key that is not yet valid delays no click', async (browser) => {
 })
 
 inBrowser('a stored increase counts if its key has become valid while the refusal waited', async (browser) => {
-  browser.skewMs = 180_000
+  browser.skewMs = 900_000 // too far ahead for the cluster to remember its refusal
   const tab = await browser.open('ann')
   await browser.within(tab, () => tab.tally.increase('post', 'n').catch(() => {}))
   await browser.leave(tab, 'closed')
   const next = await browser.open('ann')
   await browser.pass(30) // the node has refused the key, and the response is on its way
   next.state = 'cached'
-  await browser.pass(150_000)
+  await browser.pass(870_000)
   next.state = 'shown'
   await browser.pass(30_000)
   assert.deepEqual([browser.cluster.log.length, browser.stored], [1, 0])

@@ -30,18 +30,20 @@ async function tapFor(browser, ms) {
 for (const [reason, seconds] of /** @type {const} */ ([['overloaded', 8], ['no_leader', 2]])) {
   inBrowser(`taps that expire do not shorten the Retry-After of ${reason}`, async (browser) => {
     await browser.open('ann')
-    /** @type {number[]} */
-    const times = []
-    browser.sending = () => times.push(browser.nowMs)
+    /** @type {{atMs: number, key: string}[]} */
+    const sent = []
+    browser.sending = ({ headers }) => sent.push({ atMs: browser.nowMs, key: headers['Idempotency-Key'] })
     browser.fate = () => ({ delayMs: 1, answer: { ...problem(reason, 503), headers: { 'Retry-After': String(seconds) } } })
-    const ends = await tapFor(browser, 28_000)
-    const gaps = times.slice(1).map((atMs, i) => atMs - times[i])
+    const ends = await tapFor(browser, 40_000)
+    // Calls have one request at a time, and changes whose calls are over have another.
+    const gaps = sent.flatMap(({ atMs, key }, i) => [sent[i + 2], sent.slice(i + 1).find((next) => next.key === key)].flatMap((next) => (next ? next.atMs - atMs : [])))
     assert.ok(gaps.length > 1 && Math.min(...gaps) >= 1000 * seconds, String(gaps))
-    assert.deepEqual(new Set(ends), new Set([reason]))
+    // Taps that were sent together keep their key, so they are delivered later.
+    assert.deepEqual(new Set(ends), new Set([reason, 'outcome_unknown']))
 
     browser.fate = () => ({})
     await browser.pass(30_000)
-    assert.equal(browser.cluster.log.length, ends.filter((end) => end === 'ok').length)
+    assert.deepEqual([browser.cluster.log.length, browser.stored], [ends.filter((end) => end !== reason).length, 0])
   })
 }
 

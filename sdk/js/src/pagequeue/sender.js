@@ -1,7 +1,7 @@
 // Makes the requests that the queue has chosen, and gives each change its outcome.
 
 import { TallyError } from '../errors.js'
-import { inPage, monotonicMs } from '../platform.js'
+import { inPage, mayResend, monotonicMs } from '../platform.js'
 import { isRefused } from '../transport/request.js'
 import { KEY_AGE_MAX_MS, NEW_KEYS_MAX } from '../calls/caller.js'
 import { batchRequest, byCaller, singleRequest } from '../requests/change.js'
@@ -265,7 +265,10 @@ export class Sender {
       if (last.reason !== 'aborted') for (const change of changes) change.markUnanswered(last)
       this.obstacle = undefined
     } else if (proven && (scope.signal.aborted || (error.status === 429 && calls[0]?.patient))) {
-      for (const change of changes) change.markUnsent()
+      // A browser resends a request whose connection breaks, so the refusal may be that of a copy.
+      // The request keeps its key, unless it ends here with its only call.
+      const keepsKey = (inPage() || mayResend()) && error.revision === undefined && (changes.length > 1 || !scope.signal.aborted)
+      if (!keepsKey) for (const change of changes) change.markUnsent()
       this.postpone(error)
     } else {
       for (const change of changes) this.#refused(change, error, proven)
