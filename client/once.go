@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,8 +19,8 @@ import (
 // counter.AlreadyApplied does not say who made the change. If the cluster has forgotten the call's
 // idempotency key, it can have been an earlier attempt of this very call.
 //
-// In a [Client.Batch], the ID belongs to the group of the first operation, and counts as one more
-// operation. To delete or withdraw, use [Client.DeleteKeys] or [Client.WithdrawKeys]. Once needs
+// In a [Client.Batch], the ID counts as one more operation, and a batch over several groups needs
+// [OnceIn]. To delete or withdraw, use [Client.DeleteKeys] or [Client.WithdrawKeys]. Once needs
 // cluster level 6. A conditional Set with an ID needs level 7, and the permission to read.
 func Once(id string, ttl time.Duration) CallOption {
 	return func(o *callOptions) {
@@ -27,7 +28,18 @@ func Once(id string, ttl time.Duration) CallOption {
 	}
 }
 
-// OpOnce returns [Once] as an operation, for a batch with several IDs or with an ID of another group.
+// OnceIn is like [Once], but names the group that remembers the ID. Every delivery of a message must
+// name the same group.
+func OnceIn(group, id string, ttl time.Duration) CallOption {
+	return func(o *callOptions) {
+		o.once = new(OpOnce(group, id, ttl))
+		if group == "" {
+			o.mistake = "the group for the deduplication ID is empty"
+		}
+	}
+}
+
+// OpOnce returns [OnceIn] as an operation, for a batch with several IDs.
 func OpOnce(group, id string, ttl time.Duration) counter.Operation {
 	return counter.Operation{Kind: counter.Once, Group: group, ID: id, Expiry: counter.Expiry{Rule: counter.ExpireAfter, Ms: ttl.Milliseconds()}}
 }
@@ -35,7 +47,7 @@ func OpOnce(group, id string, ttl time.Duration) counter.Operation {
 // conditionalSetOnce sends a conditional set with an ID as a batch. Its answers are those of any
 // conditional set.
 func (c *Client) conditionalSetOnce(ctx context.Context, o *callOptions) (counter.Result, error) {
-	o.once.Group = o.operation.Group
+	o.once.Group = cmp.Or(o.once.Group, o.operation.Group)
 	var options []CallOption
 	if o.keyed {
 		options = append(options, IdempotencyKey(o.key))
@@ -56,12 +68,19 @@ func (c *Client) conditionalSetOnce(ctx context.Context, o *callOptions) (counte
 }
 
 // addOnce adds the operation of the option Once to m. It goes last, so that the others keep their
-// indexes in errors.
-func (o *callOptions) addOnce(m *counter.Mutation) {
-	if o.once != nil && len(m.Operations) > 0 {
-		o.once.Group = m.Operations[0].Group
-		m.Operations = append(slices.Clip(m.Operations), *o.once)
+// indexes in errors. It does not choose among groups, because the next delivery may have another order.
+func (o *callOptions) addOnce(m *counter.Mutation) error {
+	if o.once == nil || len(m.Operations) == 0 {
+		return nil
 	}
+	if o.once.Group == "" {
+		o.once.Group = m.Operations[0].Group
+		if slices.ContainsFunc(m.Operations, func(other counter.Operation) bool { return other.Group != o.once.Group }) {
+			return invalid(counter.Errorf(counter.InvalidRequest, "the batch has several groups, so name the group that remembers its ID: use OnceIn instead of Once"))
+		}
+	}
+	m.Operations = append(slices.Clip(m.Operations), *o.once)
+	return nil
 }
 
 // hideOnce removes the operation that addOnce has added from the answer to m.

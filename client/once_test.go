@@ -55,6 +55,26 @@ func TestEveryChangeTakesOnce(t *testing.T) {
 		t.Error("Batch has written behind the caller's operations")
 	}
 
+	// The order of a payment's lines must not decide where its ID is stored.
+	hat, mug := client.OpIncrease("hat", one), client.OpIncrease("mug", one)
+	for _, step := range []struct {
+		lines []counter.Operation
+		once  option
+		want  error
+	}{
+		{[]counter.Operation{hat, mug}, client.Once("payment", time.Hour), counter.InvalidRequest},
+		{[]counter.Operation{hat}, client.OnceIn("", "payment", time.Hour), counter.InvalidRequest},
+		{[]counter.Operation{hat, mug}, client.OnceIn("shop", "payment", time.Hour), nil},
+		{[]counter.Operation{mug, hat}, client.OnceIn("shop", "payment", time.Hour), counter.AlreadyApplied},
+	} {
+		if _, err := c.Batch(ctx, step.lines, step.once); !errors.Is(err, step.want) {
+			t.Errorf("%+v: %v, want %v", step.lines, err, step.want)
+		}
+	}
+	if _, err := c.Set(ctx, "new", one, client.IfAbsent(), client.OnceIn("shop", "payment", time.Hour)); !errors.Is(err, counter.AlreadyApplied) {
+		t.Errorf("a conditional set with the ID of another group: %v", err)
+	}
+
 	// The option and the operation name the same ID.
 	id := counter.Operation{Kind: counter.Once, Group: "g", ID: "a", Expiry: counter.Expiry{Rule: counter.ExpireAfter, Ms: 1000}}
 	if _, err := c.Batch(ctx, []counter.Operation{id}); !errors.Is(err, counter.AlreadyApplied) {

@@ -72,7 +72,7 @@ func TestBilling(t *testing.T) {
 	defer stop()
 	customers.Go(func() {
 		for !stopped.Load() {
-			if _, err := tally.Batch(t.Context(), calls, client.Once(fmt.Sprint("event-", batches.Load()), time.Hour)); err != nil {
+			if _, err := tally.Batch(t.Context(), calls, client.OnceIn(calls[0].Group, fmt.Sprint("event-", batches.Load()), time.Hour)); err != nil {
 				t.Error(err)
 				return
 			}

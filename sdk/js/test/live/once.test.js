@@ -121,6 +121,16 @@ describe('once', skipFor(missingForCluster()), () => {
     assert.deepEqual(await tally.get(group), {})
   })
 
+  test("the order of a payment's lines does not decide where its ID is stored", async (t) => {
+    const tally = client(t)
+    /** @type {(groups: string[], once: any) => Promise<unknown>} */
+    const sell = (groups, once) => tally.batch(groups.map((group) => ({ op: 'increase', group, key: 'sold' })), { once })
+    await assert.rejects(sell(['hat', 'mug'], 'payment-17'), { reason: 'invalid_request', message: /several groups/ })
+    await sell(['hat', 'mug'], { id: 'payment-17', group: 'shop:hats' })
+    await assert.rejects(sell(['mug', 'hat'], { id: 'payment-17', group: 'shop:hats' }), { reason: 'already_applied' })
+    assert.deepEqual(await tally.get('hat'), { sold: 1 })
+  })
+
   test('payments take their seats once, or get a refund', async (t) => {
     const service = client(t)
     const { reserve, paid } = withClient(seats, client(t, { fetch: forgetfulFetch() }))
