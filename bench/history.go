@@ -50,7 +50,7 @@ const historySizeMin = 10 * counter.BatchOperationsMax
 
 // historyWrites compares clusters without and with a history.
 func (b *bench) historyWrites(ctx context.Context) error {
-	off, err := b.tally(ctx, "without history", b.program)
+	off, err := b.tally(ctx, "without history", b.program, "--history", "0")
 	if err != nil {
 		return err
 	}

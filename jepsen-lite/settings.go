@@ -223,6 +223,8 @@ func (s settings) nodeFlags() []string {
 	}
 	if s.History {
 		flags = append(flags, "--history", "72h") // longer than any clock is wrong
+	} else {
+		flags = append(flags, "--history", "0")
 	}
 	if slices.Contains(s.Shipped, shipped.JavaScript) {
 		flags = append(flags, "--socket-requests")

@@ -28,6 +28,7 @@ func TestValues(t *testing.T) {
 		{"tokens.revoked=null", "kind: StatefulSet", "revoked.yaml"},
 		{"serviceAccountName=mine", `serviceAccountName: "mine"`, "kind: ServiceAccount"},
 		{"history=2d12h", "--history=2d12h", "specifications of the schema"},
+		{"history=0s", "--history=0s", "specifications of the schema"},
 		{"history=3w", "specifications of the schema", "kind:"},
 		{"service.type=LoadBalancer", "type: LoadBalancer", "type: ClusterIP"},
 		{"podLabels.team=live", "\n        team: live\n", "specifications of the schema"},

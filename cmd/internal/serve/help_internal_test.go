@@ -10,7 +10,7 @@ func TestSizesInTheHelpHaveUnits(t *testing.T) {
 	groups := settings.flagGroups()
 	flags := flagSet(groups)
 	text := strings.Join(strings.Fields(help(groups)), " ")
-	for _, want := range []string{"--watch-bytes-max size", "(default 64MiB)", "(default 10GiB)"} {
+	for _, want := range []string{"--watch-bytes-max size", "(default 64MiB)", "(default 512MiB)"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the help lacks %q", want)
 		}

@@ -111,7 +111,8 @@ func TestPlannedMachineFollowsFromDefaults(t *testing.T) {
 	logs := tableIn(t, tuningPage, "situation").figure(t, "while a follower receives a snapshot", 0)
 	reserves := constantIn(t, alertRules, "% * tally_cluster_disk_reserve_bytes")
 	snapshotBytes := groups * example.figure(t, "snapshot size per group", 0)
-	diskBytes := snapshots*snapshotBytes + logs*float64(defaults.LogBytesMax) + reserves*float64(defaults.DiskReserveBytes)
+	diskBytes := snapshots*snapshotBytes + logs*float64(defaults.LogBytesMax) + reserves*float64(defaults.DiskReserveBytes) +
+		float64(defaults.HistoryBytesMax)
 
 	for _, c := range []struct {
 		table  table
@@ -128,7 +129,7 @@ func TestPlannedMachineFollowsFromDefaults(t *testing.T) {
 		{disk, "free space", factor, reserves},
 		{disk, "log", defaultSize, float64(defaults.LogBytesMax)},
 		{disk, "free space", defaultSize, float64(defaults.DiskReserveBytes)},
-		{disk, "history, if you enable it", defaultSize, float64(defaults.HistoryBytesMax)},
+		{disk, "history", defaultSize, float64(defaults.HistoryBytesMax)},
 	} {
 		if got := c.table.figure(t, c.row, c.column); got != c.want {
 			t.Errorf("%s has %v in the row %q, want %v", planningPage, got, c.row, c.want)

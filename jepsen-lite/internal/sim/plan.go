@@ -172,6 +172,7 @@ func (p Plan) configure(config *server.Config) {
 	if p.priorities {
 		config.LeaderPriority = p.priority(config.NodeID)
 	}
+	config.History = 0
 	if p.History {
 		config.History = 72 * time.Hour // longer than any clock is wrong
 	}
