@@ -121,7 +121,7 @@ type CallOption func(*callOptions)
 
 type callOptions struct {
 	operation *counter.Operation // gets the options that are its fields
-	once      *counter.Operation // of the option Once, without its group
+	once      *counter.Operation // of the option Once, which names no group, or OnceIn
 	condition counter.Condition
 	held      bool   // Hold was used
 	keyed     bool   // IdempotencyKey was used

@@ -278,10 +278,11 @@ watch-bytes-max: 64MiB
 
 # How long to keep events on disk, such as 72h, so that consumers of the change feed can
 # resume after a long pause or a restart. 0s keeps none. Set it on all nodes.
-history: 0s
+history: 24h
 
-# Maximum disk space of the history. The oldest events are deleted first.
-history-bytes-max: 10GiB
+# Maximum disk space of the history. The oldest events are deleted first. If you set
+# history without this setting, it is 10GiB.
+history-bytes-max: 512MiB
 
 # --- Continuous backup -------------------------------------------------------
 # Use the same values on all nodes; see docs/operating/archive.md.

@@ -118,7 +118,12 @@ func (s *state) mutateOnce(m *counter.Mutation, events *[]counter.Event) *Applie
 		return s.unlessRepeated(m, earlier)
 	}
 	if s.idempotency.isAhead(&f, s.timeMs) {
-		return s.unlessRepeated(m, s.answer(ahead(f.timeMs, s.timeMs)))
+		return s.unlessRepeated(m, s.refuseAhead(&f, m))
+	}
+	if !f.timed {
+		if err := s.checkSpendable(m); err != nil {
+			return s.unlessRepeated(m, &Applied{Err: err})
+		}
 	}
 	if err := s.backlog(m, s.timeMs); err != nil {
 		return &Applied{Err: err}
@@ -151,9 +156,9 @@ func (s *state) unlessRepeated(m *counter.Mutation, answer *Applied) *Applied {
 	return answer
 }
 
-// recall returns the result for a request whose key is in the idempotency table or is too old. Such
-// a request must not be applied, now or at any later log time. For any other request, recall
-// returns nil. It does not modify the state.
+// recall returns the result for a request whose key is in the idempotency table, too old or spent.
+// Such a request must not be applied. For any other request, recall returns nil. It does not modify
+// the state.
 func (s *state) recall(f *fingerprint, m *counter.Mutation) *Applied {
 	switch e, found := s.idempotency.find(f); {
 	case found && e.request == f.request && m.Decision != nil:
@@ -164,6 +169,8 @@ func (s *state) recall(f *fingerprint, m *counter.Mutation) *Applied {
 		return s.answer(reused(s.timeMs))
 	case s.idempotency.isExpired(f, s.timeMs):
 		return s.answer(expired(f.timeMs, s.idempotency.watermarkAt(s.timeMs), s.timeMs))
+	case s.idempotency.isSpent(f, s.timeMs):
+		return s.answer(spentRefusal(f, s.timeMs))
 	}
 	return nil
 }
@@ -276,6 +283,7 @@ type stateView struct {
 	groups               *groups.View
 	requests             iter.Seq2[[]byte, []byte]
 	requestCount         int
+	spent                *sorted.Map
 	holds, contributions *sorted.Map
 	ids                  *sorted.Map
 	rankings             []counter.Ranking
@@ -291,6 +299,7 @@ func (s *state) freeze(lock sync.Locker) *stateView {
 		groups:        s.groups.Freeze(s.appliedIndex, lock),
 		requests:      s.idempotency.freeze(),
 		requestCount:  s.idempotency.len(),
+		spent:         s.idempotency.spent.Freeze(),
 		holds:         s.holds.shares.Freeze(),
 		contributions: s.contributions.shares.Freeze(),
 		ids:           s.ids.entries.Freeze(),

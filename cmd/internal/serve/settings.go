@@ -162,7 +162,7 @@ func (s *settings) flagGroups() []flagGroup {
 			f.IntVar(&c.WatchEventsMax, "watch-events-max", c.WatchEventsMax, "number of recent events kept for watchers that reconnect")
 			f.IntVar(&c.WatchBytesMax, "watch-bytes-max", c.WatchBytesMax, "maximum memory for the recent events that are kept for watchers")
 			f.DurationVar(&c.History, "history", c.History, "how long to keep events on disk, such as 72h, so that consumers of the change feed can resume after a long pause or a restart (0: off)")
-			f.Uint64Var(&c.HistoryBytesMax, "history-bytes-max", c.HistoryBytesMax, "maximum disk space for the events that --history keeps; the oldest events are deleted first")
+			f.Uint64Var(&c.HistoryBytesMax, "history-bytes-max", c.HistoryBytesMax, "maximum disk space for the events that --history keeps; the oldest events are deleted first; if you set --history, the default is 10GiB")
 		}),
 		group("Continuous backup (the same on all nodes)", func(f *pflag.FlagSet) {
 			f.StringVar(&c.BackupTo, "backup-to", c.BackupTo, "`archive` to upload to: s3://bucket/prefix, or a directory that all nodes share (default: none)")

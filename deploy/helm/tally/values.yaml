@@ -46,7 +46,8 @@ service: { type: ClusterIP, annotations: {} }
 # Opens the port 6379 for Redis clients, with TLS and tokens. Each pod is also a Sentinel.
 redis: false
 
-# How long the nodes keep changes on their volumes, for consumers that are away: 72h. "" keeps none.
+# How long the nodes keep changes on their volumes, for consumers that are away. "" keeps a day in at
+# most 512 MiB. A time such as 72h allows 10 GiB, so enlarge storage.size for it. 0s keeps none.
 history: ""
 
 # Further flags of "tally serve", without dashes: { log-level: debug, state-bytes-max: 100MiB }

@@ -124,7 +124,7 @@ func (j *judge) load() {
 		keyAge = max(keyAge, report.Symptoms.KeyAgeSeconds)
 	}
 	if keyAge > 0 {
-		j.warning("keys_forgotten", fmt.Sprintf("idempotency keys are forgotten after %.0f s, so a later retry is applied twice unless its key is a UUIDv7", keyAge),
+		j.warning("keys_forgotten", fmt.Sprintf("the results of writes are forgotten after %.0f s, and many idempotency keys are not UUIDv7s; new keys of that kind may soon be refused, and below cluster level 9 their late retries are applied twice", keyAge),
 			`make clients send UUIDv7 keys, or use deduplication (once); "tally top --callers" shows the busiest callers`)
 	}
 }

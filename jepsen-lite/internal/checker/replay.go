@@ -30,6 +30,11 @@ type replay struct {
 	// table says what nodes may have evicted.
 	remembered map[string]*entry
 	table      table
+	// ahead has the keys that were refused for being ahead, if that refusal is final.
+	ahead map[string]bool
+	// lateRepeats has the last entry that got already_applied while its key may have been spent. If the
+	// key was forgotten instead, the nodes have stored that answer.
+	lateRepeats map[string]*entry
 
 	of       map[uint64][]*entry        // entries by the ID of the invocation
 	events   map[string][]history.Event // all events of the watched groups
@@ -55,6 +60,7 @@ func runReplay(l *committedLog, h *history.History, watched watched, queries []q
 	r := &replay{
 		log: l, history: h, result: result,
 		state: groups{}, ids: ids{}, confirmed: ids{}, rankings: map[string]declaration{}, remembered: map[string]*entry{},
+		ahead: map[string]bool{}, lateRepeats: map[string]*entry{},
 		of: map[uint64][]*entry{}, events: map[string][]history.Event{}, prefixed: map[string][]history.Event{},
 	}
 	for _, name := range watched.groups {
@@ -175,6 +181,9 @@ func (r *replay) mayExecute(e *entry, m *counter.Mutation) bool {
 	id, timed := counter.ParseUUIDv7(m.IdempotencyKey)
 	switch {
 	case e.answer.Replayed:
+		if late := r.lateRepeats[rememberedKey(m)]; late != nil && late.index == e.answer.Revision {
+			before = late
+		}
 		if !known {
 			r.result.violationAt(e.at, "entry %d replays the request with key %q, which was never executed", e.index, m.IdempotencyKey)
 		} else if want := replayedAnswer(before); !sameRequest(before, e) || !sameAnswer(e.answer, want) {
@@ -187,19 +196,39 @@ func (r *replay) mayExecute(e *entry, m *counter.Mutation) bool {
 		}
 		return false
 	case string(e.answer.Code) == keyExpired:
-		if !timed || !r.table.mayHaveForgotten(id.TimeMs(), r.timeMs) && id.TimeMs() <= r.timeMs+aheadMaxMs {
+		if aheadMs := id.TimeMs() - r.timeMs - aheadMaxMs; timed && r.level >= 9 && aheadMs > 0 && aheadMs <= rememberedMaxMs {
+			r.ahead[rememberedKey(m)] = true
+		}
+		if !r.mayHaveExpired(m) {
 			r.result.violationAt(e.at, "entry %d was refused with %s for the key %q at log time %d", e.index, keyExpired, m.IdempotencyKey, r.timeMs)
 		}
 		return false
 	case known && timed && string(e.answer.Code) == alreadyApplied && r.table.mayHaveForgotten(id.TimeMs(), r.timeMs):
 		r.checkLateRepeat(e)
 		return false
+	case !timed && string(e.answer.Code) == alreadyApplied && r.mayHaveExpired(m):
+		r.lateRepeats[rememberedKey(m)] = e
+		r.checkLateRepeat(e)
+		return false
+	case r.ahead[rememberedKey(m)] && string(e.answer.Code) != alreadyApplied:
+		r.result.violationAt(e.at, "the request with key %q is executed by entry %d, after it was refused for being ahead", m.IdempotencyKey, e.index)
 	case known && timed:
 		r.result.violationAt(e.at, "the request with key %q is executed twice, by entry %d and entry %d", m.IdempotencyKey, before.index, e.index)
 	case known && !r.table.mayHaveForgottenUntimed(before, r.timeMs):
 		r.result.violationAt(e.at, "the request with key %q is executed twice, by entry %d and entry %d, %d ms later", m.IdempotencyKey, before.index, e.index, r.timeMs-before.timeMs)
 	}
 	return true
+}
+
+// mayHaveExpired reports whether the nodes may refuse the key of a request as expired.
+func (r *replay) mayHaveExpired(m *counter.Mutation) bool {
+	if id, timed := counter.ParseUUIDv7(m.IdempotencyKey); timed {
+		return r.table.mayHaveForgotten(id.TimeMs(), r.timeMs) || id.TimeMs() > r.timeMs+aheadMaxMs || r.ahead[rememberedKey(m)]
+	}
+	mayBeSpent := func(before *entry) bool {
+		return before != nil && r.timeMs-before.timeMs <= spentMaxMs && r.table.mayHaveEvictedUntimed(before, r.timeMs)
+	}
+	return r.level >= 9 && (mayBeSpent(r.remembered[rememberedKey(m)]) || mayBeSpent(r.lateRepeats[rememberedKey(m)]))
 }
 
 func answerOf(outcomes []history.Outcome, code string, e *entry) journal.Line {

@@ -7,6 +7,7 @@ const (
 	rememberedMax   = 1 << 10
 	rememberedMaxMs = 10 * 1000
 	untimedMaxMs    = 15 * 1000 // for keys that are no UUIDv7, from level 8 on
+	spentMaxMs      = 12 * 1000 // for how long such a key is refused if its result is evicted, from level 9 on
 	aheadMaxMs      = 60 * 1000
 )
 
@@ -42,6 +43,15 @@ func (t *table) mayHaveForgottenUntimed(e *entry, nowMs int64) bool {
 	if e.level < 8 {
 		return t.mayHaveForgotten(e.timeMs, nowMs)
 	}
+	if e.level >= 9 && nowMs-e.timeMs < rememberedMaxMs {
+		return false // the key is spent if its result is evicted
+	}
+	return t.mayHaveEvictedUntimed(e, nowMs)
+}
+
+// mayHaveEvictedUntimed reports whether the result of an execution may have been evicted from level 8 on,
+// if its key is no UUIDv7.
+func (t *table) mayHaveEvictedUntimed(e *entry, nowMs int64) bool {
 	first := sort.Search(len(t.times), func(i int) bool { return t.times[i] >= e.timeMs-clockSlackMs })
 	return e.timeMs <= nowMs-untimedMaxMs || len(t.times)-first >= rememberedMax
 }

@@ -111,9 +111,9 @@ export interface ChangeOptions extends CallOptions {
   idempotencyKey?: string
   /**
    * The ID of a payment or an event. If the group has seen it within the `ttl`, nothing is changed,
-   * and the call is rejected with the reason `already_applied`. The default `ttl` is `'168h'`. In a
-   * batch, the ID belongs to the group of the first operation, unless it has a `group`. No
-   * rule allows this to users.
+   * and the call is rejected with the reason `already_applied`. The default `ttl` is `'168h'`. A batch
+   * over several groups must name the `group` that remembers the ID. No rule
+   * allows this to users.
    */
   once?: string | { id: string; ttl?: string | Date; group?: string }
 }

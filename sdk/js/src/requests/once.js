@@ -29,7 +29,8 @@ export function onceOf(options) {
 
 /**
  * Makes a change with the operation once. That goes last, so that the others keep their indexes in
- * errors, and the caller sees neither its result nor its index.
+ * errors, and the caller sees neither its result nor its index. It does not choose among groups, because
+ * the next delivery may have another order.
  *
  * @param {Once} once
  * @param {Operation[]} operations
@@ -37,6 +38,9 @@ export function onceOf(options) {
  */
 export async function changeOnce(once, operations, change) {
   if (operations.length === 0) throw TallyError.refused('invalid_request', 'operations is empty; name at least one')
+  if (once.group === undefined && operations.some(({ group }) => group !== operations[0].group)) {
+    throw TallyError.refused('invalid_request', 'the batch has several groups, so name the group that remembers its ID: {once: {id, group}}')
+  }
   try {
     const results = await change([...operations, { op: 'once', group: operations[0].group, ...once }], batchRequest)
     return results.slice(0, -1)
