@@ -6,6 +6,8 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"golang.org/x/text/encoding/htmlindex"
+
 	"tally/internal/encoding/textfile"
 )
 
@@ -39,6 +41,30 @@ func TestDecodeDoesNotGuess(t *testing.T) {
 	} {
 		if text, err := textfile.Decode([]byte(test.data)); !errors.Is(err, textfile.ErrEncoding) || !strings.HasPrefix(err.Error(), test.want) {
 			t.Errorf("%s: got %q, %v; want an error with %q", test.name, text, err, test.want)
+		}
+	}
+}
+
+func TestDecodeAsDoesNotGarbleUTF8(t *testing.T) {
+	for _, test := range []struct{ encoding, data, want, refusal string }{
+		{"windows-1252", "a\r\nCaf\xE9", "a\r\nCafé", ""},
+		{"windows-1252", "\uFEFFMüller", "Müller", ""},
+		{"windows-1252", "\xFF\xFE\xC5\xAE", "껅", ""},
+		{"utf-16le", "a\x00\n\x00\xC5\xAE", "a\n껅", ""},
+		{"gbk", "\xB7\xBF\xBC\xE4", "房间", ""},
+		{"utf-8", "Müller", "Müller", ""},
+		{"windows-1252", "Müller", "", "line 1 "},
+		{"windows-1252", "Caf\xE9\r\n\r\nMüller\r\n", "", "line 3 "},
+		{"macintosh", "f\x9Fr\rMüller", "", "line 2 "},
+		{"gbk", "a\n房间", "", "line 2 "},
+	} {
+		named, err := htmlindex.Get(test.encoding)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text, err := textfile.DecodeAs([]byte(test.data), named)
+		if string(text) != test.want || errors.Is(err, textfile.ErrUTF8) != (test.refusal != "") || err != nil && !strings.HasPrefix(err.Error(), test.refusal) {
+			t.Errorf("%+v: got %q, %v", test, text, err)
 		}
 	}
 }
