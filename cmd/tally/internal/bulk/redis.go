@@ -1,11 +1,13 @@
 package bulk
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"net/url"
 	"regexp"
 	"strconv"
@@ -74,7 +76,7 @@ type redisKey struct {
 // ReadRedis reads integer keys and hashes, from all masters if the server belongs to a Redis Cluster.
 // It sends no command that changes anything.
 func ReadRedis(ctx context.Context, source Redis) (*Table, error) {
-	conn, err := source.dial(ctx, source.URL.Host)
+	conn, err := source.dial(ctx, source.entry())
 	if err != nil {
 		return nil, err
 	}
@@ -99,19 +101,50 @@ func ReadRedis(ctx context.Context, source Redis) (*Table, error) {
 	return r.table, r.table.problems.err()
 }
 
-// dial connects to an address, with the scheme, the user and the database of the URL.
-func (source Redis) dial(ctx context.Context, address string) (redis.Conn, error) {
-	u := *source.URL
-	u.Host = address
-	if _, has := u.User.Password(); u.User != nil && !has && source.Password != "" {
-		u.User = url.UserPassword(u.User.Username(), source.Password)
+// route is a way to reach a server.
+type route struct {
+	host, port string
+	tlsName    string // for which its certificate must be valid
+}
+
+func (r route) address() string { return net.JoinHostPort(r.host, r.port) }
+
+// entry returns the route to the server of the URL.
+func (source Redis) entry() route {
+	host := cmp.Or(source.URL.Hostname(), "localhost")
+	return route{host, cmp.Or(source.URL.Port(), "6379"), host}
+}
+
+// credentials returns the user and the password. As in redis-cli, a single word before the @ is the
+// password, unless there is another one.
+func (source Redis) credentials() (user, password string) {
+	user = source.URL.User.Username()
+	if password, has := source.URL.User.Password(); has {
+		return user, password
 	}
-	conn, err := redis.DialURLContext(ctx, u.String(),
+	if source.Password == "" {
+		return "", user
+	}
+	return user, source.Password
+}
+
+// dial connects to a server, with the scheme, the user and the database of the URL. Its errors never
+// contain the password.
+func (source Redis) dial(ctx context.Context, to route) (redis.Conn, error) {
+	user, password := source.credentials()
+	database, _ := strconv.Atoi(source.URL.Path[1:])
+	conn, err := redis.DialContext(ctx, "tcp", to.address(),
 		redis.DialConnectTimeout(source.Timeout), redis.DialTLSHandshakeTimeout(source.Timeout),
-		redis.DialReadTimeout(source.Timeout), redis.DialWriteTimeout(source.Timeout), redis.DialPassword(source.Password),
-		redis.DialTLSConfig(&tls.Config{RootCAs: source.CAs, MinVersion: tls.VersionTLS12}))
+		redis.DialReadTimeout(source.Timeout), redis.DialWriteTimeout(source.Timeout),
+		redis.DialUsername(user), redis.DialPassword(password), redis.DialDatabase(database), redis.DialUseTLS(source.URL.Scheme == "rediss"),
+		redis.DialTLSConfig(&tls.Config{RootCAs: source.CAs, ServerName: to.tlsName, MinVersion: tls.VersionTLS12}))
 	if errors.As(err, new(x509.UnknownAuthorityError)) {
 		return nil, fmt.Errorf("%w; name the certificate of the server's CA with --redis-ca-file", err)
+	}
+	if reply, ok := errors.AsType[redis.Error](err); ok && password != "" {
+		// A server that does not know AUTH repeats the beginning of its arguments.
+		text, _, _ := strings.Cut(string(reply), ", with args beginning with")
+		return nil, errors.New(strings.ReplaceAll(text, password, "***"))
 	}
 	return conn, err
 }

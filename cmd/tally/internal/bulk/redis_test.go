@@ -182,6 +182,14 @@ func TestReadRedisCluster(t *testing.T) {
 			t.Errorf("%s: got %+v, %v; want %d keys", url, table, err, keys)
 		}
 	}
+	for _, endpoint := range []string{"unknown-endpoint", "hostname", "ip"} { // without a host name, the endpoint is "?"
+		for _, send := range sends {
+			_ = send("CONFIG", "SET", "cluster-preferred-endpoint-type", endpoint)
+		}
+		if table, _, err := readRedis(t, "redis://mover@"+addresses[0], "secret", "*"); err != nil || len(table.rows) != keys {
+			t.Errorf("%s: got %+v, %v; want %d keys", endpoint, table, err, keys)
+		}
+	}
 	if _, _, err := readRedis(t, "redis://reader:secret@"+addresses[0], "", "*"); !strings.Contains(fmt.Sprint(err), "allow the user to run CLUSTER SLOTS") {
 		t.Errorf("without the permission to list the masters: %v", err)
 	}
@@ -197,6 +205,22 @@ func TestReadRedisCluster(t *testing.T) {
 	_ = sends[1]("ACL", "DELUSER", "mover")
 	if _, _, err := readRedis(t, "redis://mover:secret@"+addresses[0], "", "*"); !strings.Contains(fmt.Sprint(err), "the master "+addresses[1]) {
 		t.Errorf("with a master that cannot be read: %v", err)
+	}
+
+	// Both masters now announce the address of the first, as behind a load balancer.
+	host, port, _ := net.SplitHostPort(addresses[0])
+	_ = sends[1]("CONFIG", "SET", "cluster-announce-ip", host, "cluster-announce-port", port)
+	if _, _, err := readRedis(t, addresses[1], "", "*"); !strings.Contains(fmt.Sprint(err), "leads to another node than "+target) {
+		t.Errorf("with one address for two masters: %v", err)
+	}
+}
+
+func TestRedisPasswordIsInNoError(t *testing.T) {
+	address, _ := startRedis(t, "--rename-command", "AUTH", "")
+	for _, password := range []string{"not-for-the-log", strings.Repeat("not-for-the-log", 20)} {
+		if _, _, err := readRedis(t, address, password, "*"); err == nil || strings.Contains(err.Error(), "not-for") {
+			t.Errorf("got %v", err)
+		}
 	}
 }
 
