@@ -2,6 +2,7 @@ package main
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -56,6 +57,7 @@ func TestImportReadsOnlyTheEncodingThatIsNamed(t *testing.T) {
 	node := servertest.Start(t)
 	mustFail(t, "line 2 is in another encoding.*--encoding", file, "-e", node.URL(), "import", "-")
 	mustFail(t, "line 2 is in another encoding", file, "-e", node.URL(), "import", "--encoding", "shift_jis", "-")
+	mustFail(t, "line 3 is valid UTF-8.*leave out --encoding", file+"Müller,likes,1\n", "-e", node.URL(), "import", "--encoding", "windows-1250", "-")
 	mustFail(t, `"excel" is unknown`, file, "-e", node.URL(), "import", "--encoding", "excel", "-")
 	mustRun(t, file, "-e", node.URL(), "import", "--encoding", "windows-1250", "-")
 	mustRun(t, "\uFEFFgroup,key,value\nŁódź,views,7\n", "-e", node.URL(), "import", "--encoding", "windows-1250", "-")
@@ -79,6 +81,39 @@ func TestMergeNeedsTheMeaningOfEveryKey(t *testing.T) {
 	mustFail(t, `"gifts", which are in neither.*--sums gifts`, file, "-e", url, "import", "--merge", "--exclusive", "likes", "-")
 	mustRun(t, file, "-e", url, "import", "--merge", "--sums", "gifts", "-")
 	if got := mustRun(t, "", "-e", url, "get", "live"); got != "gifts\t505\nlikes\t1\nviews\t7\n" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestImportOfATableWithColumns(t *testing.T) {
+	const file = "SKU;Shelf;Pieces;Sold\r\nA-1;north;6;\r\nA-1;south;6;2\r\n"
+	url := servertest.Start(t).URL()
+	plain := []string{"-e", url, "import", "-"}
+	named := slices.Concat(plain, []string{"--group", "sku:{sku}", "--counter", "left=Pieces", "--counter", "sold=Sold"})
+	mustFail(t, `has the columns "SKU", "Shelf", "Pieces", "Sold".*--group 'page:.Page path.' --counter`, file, plain...)
+	mustFail(t, "--group and --counter need each other", file, append(plain, "--group", "sku:{sku}")...)
+	mustFail(t, "line 3: .* is also in line 2; pass --add-up", file, named...)
+	mustRun(t, file, append(named, "--add-up")...)
+	mustRun(t, file, append(named, "--add-up", "--merge")...)
+	if got := mustRun(t, "", "-e", url, "get", "sku:A-1"); got != "left\t24\nsold\t4\n" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestMergeOfACorrectedFile(t *testing.T) {
+	const file = "group,key,value,expires\npost:1,views,800,\nold,views,1,2020-01-01T00:00:00Z\n"
+	url := servertest.Start(t).URL()
+	merge := []string{"-e", url, "import", "--merge", "-"}
+	report := mustRun(t, file, merge...)
+	id := regexp.MustCompile(`skipped\t1\nrows added\t1\n(?s:.*)merge ID\t(\w+)`).FindStringSubmatch(report)
+	if id == nil {
+		t.Fatalf("got %q", report)
+	}
+	corrected := file + "post:2,views,5,\n"
+	mustFail(t, `line 2: another merge has recently added to the counter "views" of "post:1".*--merge-id`, corrected, merge...)
+	mustRun(t, corrected, append(merge, "--merge-id", id[1])...)
+	mustRun(t, corrected, append(merge, "--merge-id", "again")...)
+	if got := mustRun(t, "", "-e", url, "export"); !strings.Contains(got, "post:1,views,1600,\npost:2,views,10,\n") {
 		t.Errorf("got %q", got)
 	}
 }

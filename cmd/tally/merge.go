@@ -37,6 +37,11 @@ func (p *program) merge(ctx context.Context, calls *client.Client, merge bulk.Me
 	if errors.Is(err, counter.InvalidRequest) {
 		status.println("note: --merge needs cluster level 7; tally status shows the level")
 	}
+	if overlap, ok := errors.AsType[*bulk.Overlap](err); ok {
+		return fmt.Errorf("nothing was merged, because the file could count twice: %w\n"+
+			"If the file is a corrected version, pass --merge-id with the ID that the earlier merge printed. That adds only the counters and users that are new in their group, and corrects no values.\n"+
+			"To add all rows on top of the earlier merge, pass --merge-id with a new name", overlap)
+	}
 	if err != nil {
 		return p.importFailed(err, merge.Table.Size())
 	}
@@ -80,6 +85,10 @@ func (p *program) merge(ctx context.Context, calls *client.Client, merge bulk.Me
 		status.println(fmt.Sprintf("note: rows that were already merged in the last %v days are left out: %d; "+
 			"with a new --merge-id, they would count a second time", days, merged.Repeated))
 	}
+	if merged.Expired > 0 {
+		status.println(fmt.Sprintf("note: rows that have expired during the merge are skipped: %d", merged.Expired))
+	}
+	result.Skipped += merged.Expired
 	result.Merged = &merged
 	return p.print(result.document())
 }

@@ -13,7 +13,7 @@ const usersHeader = "group,key,user,value,expires\n"
 func TestRowsOfContributions(t *testing.T) {
 	const past = "2020-01-01T00:00:00Z"
 	for _, test := range []struct{ text, want, note string }{
-		{"g,k,bob,1\nf,k,cy,1\ng,k,ann,1\ng,k,bob,1", "f|k\tcy|1|none\ng|k\tbob|1|none\ng|k\tann|1|none", "repeat the contribution of a user: 1"},
+		{"g,k,bob,1\nf,k,cy,1\ng,k,ann,1\ng,k,bob,1", "f|k\tcy|1|none\ng|k\tbob|1|none\ng|k\tann|1|none", "repeat a user's like: 1"},
 		{"g,k,ann,2\ng,k,,2", "g|k\tann|2|none\ng|k|2|none", ""},
 		{"g,k,,9\ng,k,ann,2", "g|k|9|none\ng|k\tann|2|none", "another value than the sum"},
 		{"g,k,ann,0", "g|k\tann|0|none", "contributions of 0: 1"},
@@ -31,7 +31,7 @@ func TestRowsOfContributions(t *testing.T) {
 func TestWrongContributions(t *testing.T) {
 	crowded := strings.ReplaceAll(counters("g", 21), ",1\n", ",ann,1\n")
 	for text, want := range map[string]string{
-		"g,k,ann,1\ng,k,ann,2":                   `line 3: the contribution of "ann" to the counter "k" of "g" is 2 here, but 1 in line 2`,
+		"g,k,ann,1\ng,k,ann,2":                   `line 3: the contribution of "ann" to the counter "k" of "g" is also in line 2; pass --add-up`,
 		"g,k,ann,1,1h\ng,k,ann,1":                `line 3: the contribution of "ann" to the counter "k" of "g" has another expiry`,
 		"g,k,ann,1\ng,k,,1\ng,k,bob,1":           "line 3: the user is empty",
 		"g,k,\"a\nb\",1":                         `line 2: the user "a\nb" contains a line break`,
@@ -46,24 +46,14 @@ func TestWrongContributions(t *testing.T) {
 	}
 }
 
-func TestRowsAreNotDroppedUnasked(t *testing.T) {
-	const dropped, contradicts = "differs only in an ignored column", "pass --totals"
+func TestRowWithoutAUserMustBeATotal(t *testing.T) {
+	const contradicts = "pass --totals"
 	const nullFirst = "g,k,,1\ng,k,ann,1\ng,k,bob,1"
 	for _, test := range []struct {
 		text    string
 		options Options
 		want    string // in the error; "" if the file is accepted
 	}{
-		{"group,key,user_id,value\ng,k,ann,1\ng,k,bob,1", Options{}, dropped},
-		{"group,key,user_id,value\ng,k,ann,50\ng,k,bob,50", Options{}, ""}, // a quota, joined with the members of its team,
-		{"group,key,value,tag\ng,k,1,go\ng,k,1,db", Options{}, ""},
-		{"group,key,user_id,value\ng,k,ann,1\ng,k,bob,1\nh,k,cy,5", Options{}, ""},
-		{"group,key,user_id,value,expires\ng,k,ann,1,\ng,k,bob,1,", Options{}, dropped},
-		{`{"group":"g","key":"k","value":1,"userId":1}` + "\n" + `{"group":"g","key":"k","value":1,"userId":2}`, Options{}, dropped},
-		{"group,key,user_id,value\ng,k,ann,7\ng,k,bob,7", Options{Users: IgnoreUsers}, ""},
-		{"group,key,user_id,value\ng,k,ann,1\ng,k,ann,1\nh,k,bob,1", Options{}, ""},
-		{"group,key,value,comment\ng,k,7,first\ng,k,7,second", Options{}, ""},
-
 		{"group,key,user,value\n" + nullFirst, Options{}, contradicts},
 		{"group,key,user,value\ng,k,,-1\ng,k,ann,-1\ng,k,bob,-1", Options{}, contradicts},
 		{usersHeader + nullFirst + "\nh,k,ann,1", Options{}, contradicts},
@@ -78,36 +68,44 @@ func TestRowsAreNotDroppedUnasked(t *testing.T) {
 	}
 }
 
-// Gifts of the same size look like a repeated total if the column of their users has an unusual name.
-func TestRowsThatMayBeGiftsGetANote(t *testing.T) {
-	for rows, noted := range map[string]bool{
-		"g,k,50,ann\ng,k,50,bob": true,
-		"g,k,-1,ann\ng,k,-1,ann": true,
-		"g,k,50,ann\ng,k,50,ann": false,
-		"g,k,0,ann\ng,k,0,bob":   false,
-	} {
-		notes := fmt.Sprint(parse(t, "group,key,value,customer\n"+rows).Notes)
-		if strings.Contains(notes, "it is set once") != noted {
-			t.Errorf("%q has the notes %s", rows, notes)
-		}
-	}
-}
+func TestRepeatedRows(t *testing.T) {
+	const header, refused, most = "group,key,user,value\n", "is also in line 2; pass --add-up", "9223372036854775807"
+	addUp := Options{AddUp: true}
+	for _, test := range []struct {
+		text    string
+		options Options
+		want    string // the rows, or a part of the error
+	}{
+		{header + strings.Repeat("g,k,,1\n", 8), Options{}, refused},
+		{header + strings.Repeat("g,k,,1\n", 8), addUp, "g|k|8|"},
+		{header + "g,k,,6\ng,k,,6", Options{}, refused},
+		{header + "g,k,,0\ng,k,,0", Options{}, refused},
+		{header + "g,k,,6\ng,k,,-8", addUp, "g|k|-2|"},
+		{"group,key,user_id,value\ng,k,ann,50\ng,k,bob,50", Options{}, refused},
+		{header + "g,k,ann,1\ng,k,bob,1", Options{Users: IgnoreUsers}, refused},
+		{header + "g,k,ann,1\ng,k,bob,1", Options{Users: IgnoreUsers, AddUp: true}, "g|k|2|"},
+		{"\n" + strings.Repeat(`{"group":"g","key":"k","value":1}`+"\n", 2), Options{}, refused},
 
-func TestLikesWithoutUsersGetANote(t *testing.T) {
-	const want = `rows that have no user and repeat a counter: 7, such as "g"`
-	for _, text := range []string{
-		"group,key,user,value\n" + strings.Repeat("g,k,,1\n", 8),
-		"group,key,value\n" + strings.Repeat("g,k,1\n", 8),
-		"group,key,value\n" + strings.Repeat("g,k,-1\n", 8),
-		strings.Repeat(`{"group":"g","key":"k","value":1}`+"\n", 8),
+		{header + "g,k,ann,1\ng,k,ann,1", Options{}, "g|k\tann|1|"},
+		{header + "g,k,ann,1\ng,k,ann,1\ng,l,,2\ng,l,,2", addUp, "g|k\tann|1|\ng|l|4|"},
+		{header + "g,k,ann,1\ng,k,ann,0", addUp, "is 0 here, but 1 in line 2"},
+		{header + "g,k,ann,1\ng,k,ann,1", Options{Sums: []string{"k"}}, refused},
+		{header + "g,k,ann,1\ng,k,ann,1", Options{Sums: []string{"k"}, AddUp: true}, "g|k\tann|2|"},
+		{header + "g,k,ann,1\ng,k,ann,1\nh,k,bob,5", Options{}, refused},
+		{header + "g,k,ann,1\ng,k,ann,1\nh,k,bob,5", addUp, "g|k\tann|2|\nh|k\tbob|5|"},
+		{header + "g,k,ann,50\ng,k,ann,50", Options{}, refused},
+		{header + "g,k,ann,-1\ng,k,ann,-1", Options{}, refused},
+
+		{header + "g,k,,50\ng,k,,30\ng,k,ann,10", addUp, "pass --totals if the rows are totals"},
+		{header + "g,k,,50\ng,k,,30\ng,k,ann,10", Options{AddUp: true, Totals: true}, "g|k|80|\ng|k\tann|10|"},
+		{usersHeader + "g,k,,1,1h\ng,k,,1,2h", addUp, "has another expiry in line 2"},
+		{header + "g,k,," + most + "\ng,k,,1", addUp, "does not fit"},
+		{header + "g,k,ann,-" + most + "\ng,k,ann,-1", addUp, "does not fit"},
 	} {
-		if table := parse(t, text); table.Size().Rows != 1 || !strings.Contains(fmt.Sprint(table.Notes), want) {
-			t.Errorf("%q has %+v and the notes %q", text, table.Size(), table.Notes)
+		table, err := Parse([]byte(test.text), now, test.options)
+		if err == nil && describe(table.rows) != test.want || err != nil && !strings.Contains(err.Error(), test.want) {
+			t.Errorf("%q with %+v: got %+v, %v", test.text, test.options, table, err)
 		}
-	}
-	table, err := Parse([]byte("group,key,user,value\ng,k,ann,1\ng,k,bob,1"), now, Options{Users: IgnoreUsers})
-	if err != nil || strings.Contains(fmt.Sprint(table.Notes), "no user") {
-		t.Errorf("with ignored users: got %+v, %v", table, err)
 	}
 }
 

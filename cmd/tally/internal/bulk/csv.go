@@ -2,174 +2,82 @@ package bulk
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 
 	"tally/counter"
-	"tally/internal/encoding/hint"
 	"tally/internal/encoding/textfile"
 )
-
-// TitleLinesMax is how many lines with text may come before the header.
-const TitleLinesMax = 20
-
-// header describes the rows of a CSV file.
-type header struct {
-	separator byte
-	at        [columnCount]int // the index of each column, -1 if it is missing
-	names     []string         // up to the last column that has a name
-	width     int              // the number of cells, with the empty ones at the end
-	// ignored has the indexes of the other columns, and whether each seems to name a user.
-	ignored map[int]bool
-}
 
 func (t *Table) parseCSV(text string) error {
 	h, in, err := t.findHeader(text)
 	if err != nil {
 		return err
 	}
-	t.likeExport = t.options.Names == Exact && h.separator == ',' && h.at[expiresColumn] >= 0
-	for in.rest != "" {
-		r := record{line: in.line}
+	for r := t.options.newRecord(); in.rest != ""; {
+		if h.exported && t.options.Names == Exact {
+			return errors.New("it is from tally export, which has put apostrophes before some names; leave out --names exact, so that they are removed")
+		}
+		r.reset(in.line)
+		row := in.rest
 		cells, err := in.next(h.separator)
 		switch {
 		case err != nil:
 			t.problems.addf(&Row{Line: r.line}, "%v", err)
 		case len(cells) == 0:
-		case slices.EqualFunc(cells, h.names, strings.EqualFold): // the header of a file that was appended
-		case len(cells) > len(h.names), h.splitsValue(in.cells):
+		case slices.EqualFunc(cells, h.names, isSameHeading): // the header of a file that was appended
+			h.exported = isExportHeader(row)
+		case len(cells) > len(h.names), t.mayBeShifted(h, in.cells):
 			t.problems.addf(&Row{Line: r.line}, "the row has %d cells, but the header has %d; put text with %q in quotes, and write numbers without it",
 				len(in.cells), h.width, h.separator)
 		case len(cells) == 1 && h.separator == '|' && strings.Contains(cells[0], "-+-") && strings.Trim(cells[0], "-+") == "":
 			return errors.New("it is a table with padded columns, not CSV; run psql with --csv")
 		case len(cells) == 1 && len(in.cells) == 1:
-			t.problems.addf(&Row{Line: r.line}, "the row has only one cell; separate cells with %q, as in the header", h.separator)
+			t.problems.addf(&Row{Line: r.line}, "the row has only one cell; separate cells with %q, as in the header, or remove the line if it is a comment", h.separator)
 		default:
-			h.fill(&r, in.cells)
-			if err := t.readNames(&r, h, in.trimmed); err != nil {
+			h.fill(r, in.cells)
+			if err := t.readNames(r, h, in.trimmed); err != nil {
 				t.problems.addf(&Row{Line: r.line}, "%v", err)
 			} else {
-				t.add(&r)
+				t.add(r)
 			}
 		}
 	}
 	return nil
 }
 
-// fill puts the cells of a row into a record.
-func (h *header) fill(r *record, cells []string) {
-	for column, at := range h.at {
-		if r.has[column] = at >= 0; at >= 0 && at < len(cells) {
-			r.cells[column] = cells[at]
-		}
-	}
-	for at, namesUser := range h.ignored {
-		if at < len(cells) {
-			r.ignored.add(namesUser, cells[at])
-		}
-	}
+func isSameHeading(a, b string) bool {
+	return strings.EqualFold(strings.TrimPrefix(a, textfile.Mark), b)
 }
 
 // readNames replaces the cells of a record by the names that they stand for.
 func (t *Table) readNames(r *record, h *header, trimmed []bool) (err error) {
-	for _, column := range nameColumns {
-		if at := h.at[column]; at >= 0 && at < len(trimmed) && err == nil {
-			r.cells[column], err = t.readName(r.cells[column], trimmed[at], r.line)
+	names := t.options.Names
+	if h.exported {
+		names = Exported
+	}
+	for i, c := range t.options.columns() {
+		if at := h.at[i]; c.hasNames && at >= 0 && at < len(trimmed) && err == nil {
+			r.cells[i], err = t.readName(r.cells[i], names, trimmed[at], r.line)
 		}
 	}
 	return err
 }
 
-// splitsValue reports whether a row is too long because its value is like 1,200. If the row ends with
-// an empty cell, the 200 would pass for the cell of the next column.
-func (h *header) splitsValue(cells []string) bool {
+// mayBeShifted reports whether a row that is too long, but ends with an empty cell, may have a separator
+// inside a cell. In the value 1,200, the 200 would pass for the cell of the next column. With a layout,
+// any cell can have a count or be empty, so no shift would be noticed.
+func (t *Table) mayBeShifted(h *header, cells []string) bool {
+	if len(cells) <= h.width {
+		return false
+	}
+	if t.options.Layout != nil {
+		return true
+	}
 	at := h.at[valueColumn]
-	return h.separator == ',' && len(cells) > h.width && ambiguousNumber.MatchString(cells[at]+","+cells[at+1])
-}
-
-// checkTitle adds a problem for each counter in the text above the header. Sorting a file puts
-// counters there.
-func (t *Table) checkTitle(h *header, title string) {
-	for in := (&csvReader{rest: title, line: 1, names: t.options.Names}); in.rest != ""; {
-		r := record{line: in.line}
-		cells, _ := in.next(h.separator)
-		h.fill(&r, cells)
-		if _, err := parseValue(r.cells[valueColumn]); err == nil && r.cells[groupColumn] != "" && r.cells[keyColumn] != "" {
-			t.problems.addf(&Row{Line: r.line}, "the row is above the header, but looks like a counter; move it below the header, or remove it")
-		}
-	}
-}
-
-// findHeader finds the first line that names the columns. That line also shows the separator. The
-// reader is at the line after it.
-func (t *Table) findHeader(text string) (*header, *csvReader, error) {
-	all, titles := text, 0
-	notFound := errors.New("no line at its beginning names the columns group, key and value; add a header such as: group,key,value")
-	for line := 1; text != "" && titles <= TitleLinesMax; line++ {
-		for _, separator := range []byte(",;\t|") {
-			in := &csvReader{rest: text, line: line, names: t.options.Names}
-			cells, _ := in.next(separator)
-			h := &header{separator: separator, names: slices.Clone(cells), width: len(in.cells)}
-			for column := range h.at {
-				h.at[column] = slices.IndexFunc(cells, func(cell string) bool { return t.options.columnOf(cell) == column })
-			}
-			if missing := slices.Index(h.at[:expiresColumn], -1); missing >= 0 {
-				if !slices.Contains(h.at[missing+1:expiresColumn], -1) {
-					notFound = missingColumn(missing, line)
-				}
-				continue
-			}
-			if titles > 0 {
-				t.notef("the header is in line %d; the text above it is ignored", line)
-				t.checkTitle(h, all[:len(all)-len(text)])
-			}
-			if err := t.checkHeader(h); err != nil {
-				return nil, nil, fmt.Errorf("line %d: %w", line, err)
-			}
-			return h, in, nil
-		}
-		var title string
-		if title, text, _ = strings.Cut(text, "\n"); strings.Trim(title, ",;\t|\" ") != "" {
-			titles++
-		}
-	}
-	return nil, nil, notFound
-}
-
-// missingColumn returns the error for a header that lacks only one of the required columns.
-func missingColumn(column, line int) error {
-	advice := "add it, or give that name to the column that has it"
-	if column == valueColumn {
-		advice += "; for a like, the value is 1"
-	}
-	return fmt.Errorf("line %d: the column %q is missing; %s", line, columnNames[column], advice)
-}
-
-func (t *Table) checkHeader(h *header) error {
-	if h.at[userColumn] < 0 && t.options.Users == RequireUsers {
-		return errors.New(`the column "user" is missing; give that name to the column with the users`)
-	}
-	if h.separator != '\t' && t.options.Names == MySQL {
-		return errors.New("the column names have no tabs between them, unlike those of mysql --batch; use --names exact")
-	}
-	h.ignored = map[int]bool{}
-	for at, name := range h.names {
-		switch column := t.options.columnOf(name); {
-		case column >= 0 && h.at[column] != at:
-			return fmt.Errorf("the column %s is there twice; remove one", hint.Shorten(name))
-		case column >= 0, name == "":
-		default:
-			if err := checkIgnored(name); err != nil && h.at[expiresColumn] < 0 {
-				return fmt.Errorf("the column %w", err)
-			}
-			t.noteIgnored("column", name)
-			h.ignored[at] = likeUser.MatchString(name)
-		}
-	}
-	return nil
+	return h.separator == ',' && ambiguousNumber.MatchString(cells[at]+","+cells[at+1])
 }
 
 // csvReader splits text into rows. Unlike encoding/csv, it allows spaces around quotes, and keeps
@@ -242,19 +150,37 @@ func cutQuoted(text string) (cell, rest string, closed bool) {
 	}
 }
 
+// An export that has put apostrophes into names says so by quoting its last column's name. That means
+// nothing to other readers of CSV, and programs that write CSV quote either all these names or none.
+const (
+	countersStart, usersStart = "group,key,value,", "group,key,user,value,"
+	plainEnd, markedEnd       = "expires\n", `"expires"` + "\n"
+)
+
+// isExportHeader reports whether text begins with the header of an export that has marked names.
+func isExportHeader(text string) bool {
+	text = strings.TrimPrefix(text, textfile.Mark)
+	return strings.HasPrefix(text, countersStart+markedEnd) || strings.HasPrefix(text, usersStart+markedEnd)
+}
+
 // appendCSVHeader appends the first line. Excel needs a byte order mark to recognise UTF-8, but
 // other programs stumble over it. So there is one only if a name needs it.
 func appendCSVHeader(out []byte, rows []Row, users bool) []byte {
+	anyName := func(is func(string) bool) bool {
+		return slices.ContainsFunc(rows, func(r Row) bool { return is(r.Group) || is(r.Key) || is(r.User) })
+	}
 	beyondASCII := func(c rune) bool { return c > unicode.MaxASCII }
-	if slices.ContainsFunc(rows, func(r Row) bool {
-		return strings.ContainsFunc(r.Group, beyondASCII) || strings.ContainsFunc(r.Key, beyondASCII) || strings.ContainsFunc(r.User, beyondASCII)
-	}) {
+	if anyName(func(name string) bool { return strings.ContainsFunc(name, beyondASCII) }) {
 		out = append(out, textfile.Mark...)
 	}
+	start, end := countersStart, plainEnd
 	if users {
-		return append(out, "group,key,user,value,expires\n"...)
+		start = usersStart
 	}
-	return append(out, "group,key,value,expires\n"...)
+	if anyName(func(name string) bool { return markCell(name) != name }) {
+		end = markedEnd
+	}
+	return append(out, start+end...)
 }
 
 func appendCSVRow(out []byte, r *Row, users bool) []byte {

@@ -28,19 +28,20 @@ type jsonReader struct {
 	table   *Table
 	line    bytes.Buffer
 	decoder jsontext.Decoder
-	ignored map[string]bool // the unknown fields that have a note
+	ignored []string // the first unknown fields
+	found   []bool   // for each of Options.columns, whether any line has it
 }
 
-func (t *Table) parseJSONLines(text string) {
-	in := jsonReader{table: t, ignored: map[string]bool{}}
-	number := 0
+func (t *Table) parseJSONLines(text string) error {
+	in := jsonReader{table: t, found: make([]bool, len(t.options.columns()))}
+	number, r := 0, t.options.newRecord()
 	for line := range strings.Lines(text) {
 		number++
 		if line = strings.TrimSpace(strings.TrimPrefix(line, textfile.Mark)); line == "" || line == emptyRow {
 			continue
 		}
-		r := record{line: number}
-		err := in.read(line, &r)
+		r.reset(number)
+		err := in.read(line, r)
 		if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
 			err = fmt.Errorf("invalid JSON: %w; write one whole object on each line", syntax.Err)
 		}
@@ -48,8 +49,32 @@ func (t *Table) parseJSONLines(text string) {
 			t.problems.addf(&Row{Line: number}, "%v", err)
 			continue
 		}
-		t.add(&r)
+		t.add(r)
 	}
+	return in.checkFound()
+}
+
+// checkFound returns an error if no line has a required field. With a layout, a line without a count
+// sets no counter, so a misspelled field would otherwise import nothing.
+func (in *jsonReader) checkFound() error {
+	options := in.table.options
+	var missing, present []string
+	for i, c := range options.columns() {
+		if in.found[i] {
+			present = append(present, c.name)
+		} else if !c.optional {
+			missing = append(missing, c.name)
+		}
+	}
+	present = append(present, in.ignored...)
+	if len(missing) == 0 || len(present) == 0 || options.Layout == nil && len(in.ignored) == 0 {
+		return nil
+	}
+	advice := "In --group and --counter, name the fields as the file does."
+	if options.Layout == nil {
+		advice = "Rename the fields. If the file has a field for each count, name the fields like this: " + layoutExample
+	}
+	return fmt.Errorf("no line has %s; the file has the fields %s\n%s", listColumns(missing), listColumns(present), advice)
 }
 
 func (in *jsonReader) read(line string, r *record) error {
@@ -71,11 +96,8 @@ func (in *jsonReader) read(line string, r *record) error {
 			err = in.readField(column, r)
 			continue
 		}
-		field := name.String()
-		misnamed = errors.Join(misnamed, in.ignore(field))
-		var value jsontext.Value
-		value, err = in.decoder.ReadValue()
-		r.ignored.add(likeUser.MatchString(field), string(value))
+		misnamed = errors.Join(misnamed, in.ignore(name.String()))
+		err = in.decoder.SkipValue()
 	}
 	if err != nil {
 		return err
@@ -83,9 +105,12 @@ func (in *jsonReader) read(line string, r *record) error {
 	if _, err := in.decoder.ReadToken(); err != io.EOF {
 		return notOneObject
 	}
-	for column, name := range columnNames[:expiresColumn] {
-		if !r.has[column] {
-			return fmt.Errorf("the field %q is missing", name)
+	if in.table.options.Layout != nil { // a missing field is like an empty cell
+		return nil
+	}
+	for i, c := range fixedColumns {
+		if !r.has[i] && !c.optional {
+			return fmt.Errorf("the field %q is missing", c.name)
 		}
 	}
 	if !r.has[userColumn] && in.table.options.Users == RequireUsers {
@@ -98,34 +123,36 @@ func (in *jsonReader) read(line string, r *record) error {
 }
 
 func (in *jsonReader) readField(column int, r *record) error {
+	c := in.table.options.columns()[column]
+	in.found[column] = true
 	token, err := in.decoder.ReadToken()
 	switch kind := token.Kind(); {
 	case err != nil:
 		return err
 	case r.has[column]:
-		return fmt.Errorf("the field %q is there twice; remove one", columnNames[column])
-	case kind == '0' && slices.Contains(nameColumns[:], column) && roundedNumber.MatchString(token.String()):
-		return fmt.Errorf("the field %q is the rounded number %s, so digits are lost; write IDs as strings", columnNames[column], hint.Shorten(token.String()))
+		return fmt.Errorf("the field %q is there twice; remove one", c.name)
+	case kind == '0' && c.hasNames && roundedNumber.MatchString(token.String()):
+		return fmt.Errorf("the field %q is the rounded number %s, so digits are lost; write IDs as strings", c.name, hint.Shorten(token.String()))
 	case kind == '"', kind == '0':
 		r.cells[column] = token.String() // of a number, the digits as they are written
-		if kind == '0' && slices.Contains(nameColumns[:], column) {
+		if kind == '0' && c.hasNames {
 			in.table.checkFormatted(r.cells[column], r.line)
 		}
-	case kind != 'n' && column == userColumn:
+	case kind != 'n' && c == fixedColumns[userColumn]:
 		return errors.New(`the field "user" must be a string or a number; to ignore it, pass --contributions=false`)
 	case kind != 'n':
-		return fmt.Errorf("the field %q must be a string or a number", columnNames[column])
+		return fmt.Errorf("the field %q must be a string or a number", c.name)
 	}
 	r.has[column] = true
 	return nil
 }
 
 func (in *jsonReader) ignore(name string) error {
-	if !in.ignored[name] && len(in.ignored) < ignoredShownMax {
-		in.ignored[name] = true
+	if len(in.ignored) < ignoredShownMax && !slices.Contains(in.ignored, name) {
+		in.ignored = append(in.ignored, name)
 		in.table.noteIgnored("field", name)
 	}
-	return checkIgnored(name)
+	return in.table.options.checkIgnored(name)
 }
 
 func appendJSONRow(out []byte, r *Row, users bool) []byte {

@@ -26,8 +26,10 @@ type Merge struct {
 	Cluster MergeCluster
 	Keys    MergeKeys
 	// ID names the merge. Within MergeMemory, merges with one ID add each counter and user once.
-	ID  string
-	IDs MergeIDs
+	ID string
+	// Named means that the user has chosen the ID, and so has said how the merge relates to earlier ones.
+	Named bool
+	IDs   MergeIDs
 
 	// batchesShift means that a row will expire, so a later run of the same file has other batches.
 	batchesShift bool
@@ -58,11 +60,13 @@ type Merged struct {
 	Added      int `json:"added"`
 	Superseded int `json:"superseded"` // by their user's contributions in the cluster
 	Repeated   int `json:"repeated"`   // that an earlier run has handled
+	Expired    int `json:"-"`          // since the file was read; the command reports them as skipped
 }
 
-func (m Merged) rows() int { return m.Added + m.Superseded + m.Repeated }
+func (m Merged) rows() int { return m.Added + m.Superseded + m.Repeated + m.Expired }
 
-// Check returns an error if rows cannot be added, or if the token may not add them. It changes nothing.
+// Check returns an error if rows cannot be added, if the token may not add them, or if they may repeat
+// the rows of another merge. It changes nothing.
 func (m Merge) Check(ctx context.Context) error {
 	var problems Problems
 	for rows := range runs(m.Table.rows, sameCounter) {
@@ -77,12 +81,15 @@ func (m Merge) Check(ctx context.Context) error {
 		return err
 	}
 	return m.eachBatch(ctx, func(batch mergeBatch) error {
-		operations, owners := batch.operations()
+		operations, owners := batch.operations(time.Now().UnixMilli())
 		err := m.Cluster.CheckBatch(ctx, operations)
 		if owner, named := refusedOwner(err, owners); named {
 			return refusalAt(batch, owner, err)
 		}
-		return err
+		if err != nil || m.Named {
+			return err
+		}
+		return m.checkMarks(ctx, batch)
 	})
 }
 
@@ -116,6 +123,7 @@ func (m Merge) Write(ctx context.Context, progress Progress) (Merged, error) {
 		changed = changed || err == nil || errors.Is(err, counter.OutcomeUnknown)
 		all.Added += done.Added
 		all.Superseded += done.Superseded
+		all.Expired += done.Expired
 		all.Repeated += repeated + done.Repeated
 		progress(all.rows(), len(m.Table.rows))
 		return err
@@ -128,10 +136,17 @@ func (m Merge) Write(ctx context.Context, progress Progress) (Merged, error) {
 
 // send applies a batch. A refusal by once or require corrects one addition, and the batch is sent again.
 func (m Merge) send(ctx context.Context, batch mergeBatch) (done Merged, _ error) {
+	var nowMs int64
 	for len(batch.additions) > 0 {
-		operations, owners := batch.operations()
+		nowMs = time.Now().UnixMilli()
+		operations, owners := batch.operations(nowMs)
+		marks := m.newMarks(&batch)
+		for _, k := range marks { // they come last, so that a refusal names the merge's own IDs first
+			operations, owners = append(operations, k.first()), append(owners, anyMark)
+		}
 		_, err := m.Cluster.Batch(ctx, operations)
 		if err == nil {
+			batch.handled.add(marks)
 			break
 		}
 		switch owner, named := refusedOwner(err, owners); {
@@ -139,6 +154,11 @@ func (m Merge) send(ctx context.Context, batch mergeBatch) (done Merged, _ error
 			return done, err
 		case errors.Is(err, counter.AlreadyApplied) && owner == wholeBatch:
 			done.Repeated += batch.drop(0, len(batch.additions))
+		case errors.Is(err, counter.AlreadyApplied) && owner == anyMark:
+			if err := m.markAgain(ctx, marks); err != nil {
+				return done, err
+			}
+			batch.handled.add(marks)
 		case errors.Is(err, counter.AlreadyApplied):
 			done.Repeated += batch.drop(owner, owner+1)
 		case errors.Is(err, counter.ConditionFailed):
@@ -153,7 +173,9 @@ func (m Merge) send(ctx context.Context, batch mergeBatch) (done Merged, _ error
 		}
 	}
 	for _, a := range batch.additions {
-		done.Added += len(a.added())
+		live := len(a.live(nowMs))
+		done.Added += live
+		done.Expired += len(a.added()) - live
 		done.Superseded += len(a.rows) - len(a.added())
 	}
 	return done, nil
@@ -169,7 +191,7 @@ func refusedOwner[Owner any](err error, owners []Owner) (owner Owner, named bool
 
 // refusalAt adds the line of the file to err.
 func refusalAt(batch mergeBatch, owner int, err error) error {
-	if owner == wholeBatch {
+	if owner == wholeBatch || owner == anyMark {
 		owner = 0
 	}
 	return fmt.Errorf("%s: %w", batch.additions[owner].rows[0].place(), err)

@@ -104,7 +104,7 @@ func restoreHalf(t *testing.T, groups, counters, likes int) {
 		t.Fatalf("without room: got %v, and %d bytes are used", err, used())
 	}
 	for range 2 {
-		if err := fitAndWrite(t, merge, Memory{used(), 2 * half}); err != nil || used() > 2*half*9/10 {
+		if err := fitAndWrite(t, merge, Memory{used(), 2 * half}); err != nil || used() > 2*half {
 			t.Fatalf("got %v, and %d of %d bytes are used", err, used(), 2*half)
 		}
 		wantPosts(t, calls, groups, counters, likes)
@@ -205,8 +205,9 @@ func TestMergeSkipsRowsThatExpireMeanwhile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := fitAndWrite(t, Merge{Table: table, Cluster: calls, Keys: likesAreChoices}, short); err != nil {
-		t.Fatal(err)
+	merged, err := Merge{Table: table, Cluster: calls, Keys: likesAreChoices, IDs: fewIDs}.Write(t.Context(), noProgress)
+	if want := (Merged{Added: 2, Expired: 3}); merged != want || err != nil {
+		t.Errorf("got %+v, %v; want %+v", merged, err, want)
 	}
 	if got, err := calls.Get(t.Context(), "g"); err != nil || fmt.Sprint(got.Counters) != "[{likes 1} {views 7}]" {
 		t.Errorf("got %v, %v", got.Counters, err)

@@ -7,7 +7,6 @@ import (
 	"math/big"
 	"slices"
 	"strings"
-	"time"
 
 	"tally/counter"
 )
@@ -105,25 +104,28 @@ const mergeRowsMax = 50
 type mergeBatch struct {
 	group, id string // of its operation Once
 	additions []addition
+	// handled has the marks that earlier batches have recorded or checked. The batches of a group share it,
+	// and are handled one after the other.
+	handled markSet
 }
 
-func newMergeBatch(additions []addition) mergeBatch {
+func newMergeBatch(additions []addition, handled markSet) mergeBatch {
 	var ids []string
 	for _, a := range additions {
 		ids = append(ids, a.id)
 	}
-	return mergeBatch{group: additions[0].rows[0].Group, id: onceID(ids...), additions: additions}
+	return mergeBatch{group: additions[0].rows[0].Group, id: onceID(ids...), additions: additions, handled: handled}
 }
 
 // batchesOf yields the additions for some whole groups, as many at a time as one batch takes.
 func (m Merge) batchesOf(rows []Row) iter.Seq[mergeBatch] {
 	return func(yield func(mergeBatch) bool) {
 		var additions []addition
-		size := 0
+		size, handled := 0, markSet{}
 		for group := range runs(rows, sameGroup) {
 			for _, a := range m.additionsOf(group) {
 				if size >= mergeRowsMax {
-					if !yield(newMergeBatch(additions)) {
+					if !yield(newMergeBatch(additions, handled)) {
 						return
 					}
 					additions, size = nil, 0
@@ -133,7 +135,7 @@ func (m Merge) batchesOf(rows []Row) iter.Seq[mergeBatch] {
 			}
 		}
 		if len(additions) > 0 {
-			yield(newMergeBatch(additions))
+			yield(newMergeBatch(additions, handled))
 		}
 	}
 }
@@ -162,14 +164,16 @@ func (m Merge) toWrite(batch mergeBatch) mergeBatch {
 	return batch
 }
 
-// wholeBatch is the owner of an operation that belongs to no single addition.
-const wholeBatch = -1
+// The owners of operations that belong to no single addition.
+const (
+	wholeBatch = -1
+	anyMark    = -2
+)
 
 // operations returns the operations of a batch, and for each the index of its addition.
-func (b *mergeBatch) operations() (operations []counter.Operation, owners []int) {
+func (b *mergeBatch) operations(nowMs int64) (operations []counter.Operation, owners []int) {
 	operations = append(operations, once(b.group, b.id))
 	owners = append(owners, wholeBatch)
-	nowMs := time.Now().UnixMilli()
 	for i, a := range b.additions {
 		for _, o := range a.operations(int64(i), nowMs) {
 			operations = append(operations, o)

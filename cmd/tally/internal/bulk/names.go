@@ -3,7 +3,6 @@ package bulk
 import (
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 
 	"tally/internal/encoding/hint"
@@ -14,8 +13,11 @@ type Names string
 
 // The ways to read names. The zero value means Spreadsheet.
 const (
-	// Spreadsheet removes the spaces around cells, and the apostrophes that an export adds.
+	// Spreadsheet removes the spaces around cells. It refuses an apostrophe that an export may have added,
+	// unless the header shows that the file is an export.
 	Spreadsheet Names = "spreadsheet"
+	// Exported is like Spreadsheet, but removes the apostrophes that an export adds.
+	Exported Names = "export"
 	// Exact takes each cell as RFC 4180 says.
 	Exact Names = "exact"
 	// MySQL reads the output of mysql --batch: tabs between cells, backslashes, and no quoting.
@@ -38,39 +40,24 @@ func (t *Table) checkFormatted(name string, line int) {
 	}
 }
 
-const keptMarks = "names that keep an apostrophe, which marks text in an export"
-
-// checkExported tells the user if an export is read exactly, which would make '007 of 007. A single
-// cell that an export would have marked shows that the file is from elsewhere.
-func (t *Table) checkExported(cell string, line int) {
-	switch {
-	case !t.likeExport:
-	case unmarkCell(cell) != cell:
-		t.remark(keptMarks, "if the file is from tally export, leave out --names exact", cell, line)
-	case markCell(cell) != cell:
-		t.likeExport = false
-		t.remarks = slices.DeleteFunc(t.remarks, func(r remark) bool { return r.what == keptMarks })
-	}
-}
-
 // readName returns the name in a cell of CSV, and records what the user should know about it.
 // trimmed means that there were spaces around the cell.
-func (t *Table) readName(cell string, trimmed bool, line int) (string, error) {
+func (t *Table) readName(cell string, names Names, trimmed bool, line int) (string, error) {
 	if cell == "NULL" || cell == `\N` {
 		t.remark("names that look like the NULL of a database", "they are taken as text", cell, line)
 	}
-	switch t.options.Names {
+	switch names {
 	case Exact:
-		t.checkExported(cell, line)
 		return cell, nil
 	case MySQL:
 		return mysqlEscapes.Replace(cell), nil
 	}
-	const advice = "if the file is from a database, use --names exact"
 	name := unmarkCell(cell)
-	if name != cell {
-		t.remark("names that lose an apostrophe, which marks text in an export", "that is right for tally export, but "+advice, cell, line)
-	} else if strings.Contains(cell, "+") && roundedNumber.MatchString(cell) {
+	if name != cell && names != Exported {
+		return "", fmt.Errorf("the apostrophe in %s can belong to the name, or mark it as text; "+
+			"pass --names exact to keep it, or --names export to remove it, as in a file from tally export", hint.Shorten(cell))
+	}
+	if name == cell && strings.Contains(cell, "+") && roundedNumber.MatchString(cell) {
 		if !needsMark(cell) { // an export writes such a name as it is, so it cannot be refused
 			t.remark("names that end with a rounded number", "format IDs as text, and save the file again", cell, line)
 		} else {
@@ -80,7 +67,7 @@ func (t *Table) readName(cell string, trimmed bool, line int) (string, error) {
 	}
 	t.checkFormatted(cell, line)
 	if trimmed && cell != "" {
-		t.remark("names that lose the spaces around them", advice, cell, line)
+		t.remark("names that lose the spaces around them", "if the file is from a database, use --names exact", cell, line)
 	}
 	if strings.Contains(cell, `\\`) {
 		t.remark("names with two backslashes, which both stay", "if the file is from mysql --batch, use --names mysql", cell, line)

@@ -23,9 +23,6 @@ func TestWaysToReadNames(t *testing.T) {
 		{"12e45", "12e45", "12e45", ""},
 		{`" a, ""b"" "`, ` a, "b" `, ` a, "b" `, ""},
 		{`" "`, " ", " ", ""},
-		{"'90s", "90s", "'90s", `lose an apostrophe, which marks text in an export: 1, such as "'90s" in line 2`},
-		{"'1.23457E+17", "1.23457E+17", "'1.23457E+17", "lose an apostrophe"},
-		{"a;'=1", "a;=1", "a;'=1", "lose an apostrophe"},
 		{"tag:go ", "tag:go", "tag:go ", "lose the spaces"},
 		{"\u00A0a", "a", "\u00A0a", "lose the spaces"},
 		{`a\\b`, `a\\b`, `a\\b`, "--names mysql"},
@@ -46,20 +43,31 @@ func TestWaysToReadNames(t *testing.T) {
 	}
 }
 
-func TestExportThatIsReadExactlyHasANote(t *testing.T) {
-	const header = "group,key,user,value,expires\n"
-	for text, notes := range map[string]int{
-		header + "g,k,,2,\ng,k,'17,1,\ng,k,ann,1,": 1,
-		header + "g,k,'90s,1,\ng,k,17,1,":          0, // an export would have marked 17
-		header + "g,k,17,1,\ng,k,'90s,1,":          0,
-		"group,key,user,value\ng,k,'90s,1":         0, // an export has the column expires
-	} {
-		table, err := Parse([]byte(text), now, Options{Names: Exact})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if len(table.Notes) != notes || strings.Count(fmt.Sprint(table.Notes), "leave out --names exact") != notes {
-			t.Errorf("%q: the notes are %q", text, table.Notes)
+func TestApostrophesAreRemovedOnlyFromExports(t *testing.T) {
+	for cell, name := range map[string]string{"'90s": "90s", "''007": "'007", "'1.23457E+17": "1.23457E+17", `"a;'=1"`: "a;=1", "'a '": "a "} {
+		export := written([]Row{{Group: "g", Key: name, Value: 1}}, CSV)
+		unsigned := "group,key,value,expires\ng," + cell + ",1,\n" // as 0.23.0, an editor or a spreadsheet writes it
+		const undecided = "--names exact to keep it, or --names export to remove it"
+		for _, test := range []struct {
+			text         string
+			names        Names
+			key, refusal string
+		}{
+			{text: export, key: name},
+			{text: strings.ReplaceAll(export, "\n", "\r\n"), key: name},
+			{text: "group,key,value,expires\n\uFEFF" + export, key: name},
+			{text: export, names: Exported, key: name},
+			{text: export, names: Exact, refusal: "leave out --names exact"},
+			{text: unsigned, refusal: undecided},
+			{text: strings.Replace(unsigned, "group,key,value,expires", `"group","key","value","expires"`, 1), refusal: undecided},
+			{text: written([]Row{{Group: "7", Key: "k"}}, CSV) + unsigned, refusal: undecided},
+			{text: unsigned, names: Exported, key: name},
+			{text: unsigned, names: Exact, key: strings.Trim(cell, `"`)},
+		} {
+			table, err := Parse([]byte(test.text), now, Options{Names: test.names})
+			if (err == nil) != (test.refusal == "") || !strings.Contains(fmt.Sprint(err), test.refusal) || err == nil && table.rows[0].Key != test.key {
+				t.Errorf("%+v: got %+v, %v", test, table, err)
+			}
 		}
 	}
 }

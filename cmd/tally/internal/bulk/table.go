@@ -23,8 +23,6 @@ type Row struct {
 	Value      int64
 	Expiry     counter.Expiry
 	Line       int // in the file, from 1; 0 if there is no file
-
-	ignored ignoredCells // zero after Table.finish
 }
 
 // place returns where the row comes from, for messages.
@@ -95,6 +93,8 @@ type Table struct {
 	Notes []string
 	// Hash identifies the content of the file. It is "" if there is no file.
 	Hash string
+	// Expired counts the rows that are skipped because they had expired when they were read.
+	Expired int
 
 	options  Options
 	rows     []Row
@@ -102,9 +102,6 @@ type Table struct {
 	nowMs    int64   // set by finish
 	remarks  []remark
 	problems Problems
-
-	// likeExport means that the file is read exactly, but so far an export could have written it.
-	likeExport bool
 }
 
 // Size counts the rows.
@@ -130,7 +127,7 @@ func (t *Table) remark(what, advice, name string, line int) {
 }
 
 // finish sorts the rows into groups and counters, and finds those that contradict each other. It
-// removes repetitions, and what has expired at nowMs.
+// combines repetitions, and removes what has expired at nowMs.
 func (t *Table) finish(nowMs int64) {
 	slices.SortFunc(t.rows, func(a, b Row) int {
 		if order := strings.Compare(a.Group, b.Group); order != 0 {
@@ -138,18 +135,16 @@ func (t *Table) finish(nowMs int64) {
 		}
 		return cmp.Or(strings.Compare(a.Key, b.Key), a.Line-b.Line)
 	})
-	likes := areLikes(t.rows)
+	likes, amounts := areLikes(t.rows), t.amountKeys()
 	kept, expiredCounters, expiredContributions := t.rows[:0], 0, 0
 	for rows := range runs(t.rows, sameCounter) {
-		rows = t.dropRepeated(rows, likes)
+		rows = t.combine(rows, amounts[rows[0].Key])
 		t.checkContributions(rows, likes)
-		for i := range rows {
-			rows[i].ignored = ignoredCells{}
-		}
 		rows, counters, contributions := dropExpired(rows, nowMs)
 		kept, expiredCounters, expiredContributions = append(kept, rows...), expiredCounters+counters, expiredContributions+contributions
 	}
 	t.rows, t.groups, t.nowMs = kept, slices.Collect(runs(kept, sameGroup)), nowMs
+	t.Expired = expiredCounters + expiredContributions
 	for _, rows := range t.groups {
 		t.problems.checkRoom(rows, nil)
 	}

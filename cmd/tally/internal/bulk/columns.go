@@ -1,0 +1,133 @@
+package bulk
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"tally/internal/encoding/hint"
+)
+
+// column is a column of CSV, or a field of JSON Lines, that an import reads.
+type column struct {
+	name                string
+	hasNames, hasCounts bool
+	optional            bool
+}
+
+// The indexes of fixedColumns.
+const (
+	groupColumn = iota
+	keyColumn
+	valueColumn
+	expiresColumn
+	userColumn
+)
+
+// fixedColumns are the columns of a file without a Layout, which has a row for each counter.
+var fixedColumns = []column{
+	groupColumn:   {name: "group", hasNames: true},
+	keyColumn:     {name: "key", hasNames: true},
+	valueColumn:   {name: "value", hasCounts: true},
+	expiresColumn: {name: "expires", optional: true},
+	userColumn:    {name: "user", hasNames: true, optional: true},
+}
+
+// columns returns the columns to read.
+func (o Options) columns() []column {
+	if o.Layout != nil {
+		return o.Layout.columns
+	}
+	return fixedColumns
+}
+
+// columnOf returns the index in columns for a name in the file, or -1.
+func (o Options) columnOf(name string) int {
+	at := indexOfColumn(o.columns(), name)
+	if o.Layout == nil && o.Users == IgnoreUsers && at == userColumn {
+		return -1
+	}
+	return at
+}
+
+func indexOfColumn(columns []column, name string) int {
+	name = plainSpaces(name)
+	return slices.IndexFunc(columns, func(c column) bool { return strings.EqualFold(c.name, name) })
+}
+
+// plainSpaces returns a column's name as one would type it. In a sheet, it can span several lines.
+func plainSpaces(name string) string {
+	if !strings.ContainsFunc(name, unicode.IsSpace) {
+		return name
+	}
+	return strings.Join(strings.Fields(name), " ")
+}
+
+// record is the text of one row of a file. Its slices have the indexes of Options.columns.
+type record struct {
+	line  int
+	cells []string
+	has   []bool // the file has the column, or the line has the field
+}
+
+func (o Options) newRecord() *record {
+	return &record{cells: make([]string, len(o.columns())), has: make([]bool, len(o.columns()))}
+}
+
+// reset empties the record for another line.
+func (r *record) reset(line int) {
+	r.line = line
+	clear(r.cells)
+	clear(r.has)
+}
+
+// columnsShownMax limits the columns of a file in a message.
+const columnsShownMax = 100
+
+// listColumns returns the names for a message.
+func listColumns(names []string) string {
+	var shown []string
+	for _, name := range names {
+		if name = plainSpaces(name); name != "" {
+			shown = append(shown, hint.Shorten(name))
+		}
+	}
+	if len(shown) > columnsShownMax {
+		shown = append(shown[:columnsShownMax], "and others")
+	}
+	return strings.Join(shown, ", ")
+}
+
+var (
+	likeUser    = regexp.MustCompile(`(?i)^\s*(user.|contributor|player|member|account|voter|liker|donor|sender|uid$)`)
+	likeExpires = regexp.MustCompile(`(?i)^\s*(expir|ttl)`)
+)
+
+// noteIgnored tells the user of an unknown column or field. A layout names its columns, so there the
+// user only needs to know of those that would have a meaning without it.
+func (t *Table) noteIgnored(what, name string) {
+	advice := ""
+	switch meaning := indexOfColumn(fixedColumns, name); {
+	case t.options.Layout == nil && likeUser.MatchString(name) && t.options.Users != IgnoreUsers:
+		advice = `; only "user" says whose contribution a row is`
+	case t.options.Layout == nil:
+	case meaning == userColumn && t.options.Users == DetectUsers:
+		advice = "; to import the counts as the contributions of these users, pass --contributions"
+	case meaning == expiresColumn:
+		advice = "; an import with --counter sets no expiry times"
+	default:
+		return
+	}
+	t.notef("the %s %s is ignored%s", what, hint.Shorten(name), advice)
+}
+
+// checkIgnored returns an error if an unknown column or field seems to be meant as expires. If it
+// were ignored, the counters would stay for ever.
+func (o Options) checkIgnored(name string) error {
+	if o.Layout == nil && likeExpires.MatchString(name) {
+		return fmt.Errorf("%s is unknown; rename it to \"expires\", or remove it", hint.Shorten(name))
+	}
+	return nil
+}

@@ -1,0 +1,149 @@
+package bulk
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func layoutOf(t testing.TB, users bool, group string, counters ...string) *Layout {
+	t.Helper()
+	layout, err := ParseLayout(group, counters, users)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return layout
+}
+
+func TestTablesAsPeopleSaveThem(t *testing.T) {
+	const plain = "Page path,Views,Likes,Views per user\n/,1200,3,1.43\n/café,139,,1.67\n"
+	const want = "page:/|likes|3|\npage:/|views|1200|\npage:/café|views|139|"
+	layout := layoutOf(t, false, "page:{page PATH}", "views=Views", "likes={Likes}")
+	for _, test := range []struct {
+		name, text string
+		names      Names
+	}{
+		{name: "commas", text: plain},
+		{name: "semicolons", text: "Page path;Views;Likes;Rate\r\n/;1 200;3;1,43\r\n/café;139;;1,67\r\n"},
+		{name: "comments", text: "# ----\n# Pages, by views\n# From: 20260224\n\n" + plain},
+		{name: "a heading of two lines", text: strings.Replace(plain, "Page path", "\"Page \npath\"", 1)},
+		{name: "short rows", text: "Page path,Views,Likes\n/,1200,3\n/café,139\n"},
+		{name: "rows without counts", text: plain + ",,,9\n/new,,,\n"},
+		{name: "two files in one", text: strings.Replace(plain, "/café", "Page path,Views,Likes,Views per user\n/café", 1)},
+		{name: "columns that have a meaning elsewhere", text: "Page path,Views,Likes,Expiry date,value,user\n/,1200,3,soon,x,ann\n/café,139,,,,\n"},
+		{name: "mysql", text: "Page path\tViews\tLikes\n/\t1200\t3\n/café\t139\tNULL\n", names: MySQL},
+		{name: "JSON Lines", text: `{"Page path":"/","views":1200,"likes":"3","x":[]}` + "\n" + `{"page path":"/café","views":139}`},
+	} {
+		if table, err := Parse([]byte(test.text), now, Options{Layout: layout, Names: test.names}); err != nil || describe(table.rows) != want {
+			t.Errorf("%s: got %+v, %v", test.name, table, err)
+		}
+	}
+}
+
+func TestTemplates(t *testing.T) {
+	const file = "Shop,SKU,a=b,User,Pieces\nnorth,A-1,x,ann,6\n"
+	for _, test := range []struct {
+		group, counter string
+		users          bool
+		want           string
+	}{
+		{"{Shop}:{SKU}", "left=Pieces", false, "north:A-1|left|6|"},
+		{"{{{Shop}}}:{{x}}", "left=Pieces", false, "{north}:{x}|left|6|"},
+		{"stock", "in:{Shop}:{a=b}=Pieces", false, "stock|in:north:x|6|"},
+		{"stock", "bought=Pieces", true, "stock|bought\tann|6|"},
+	} {
+		table, err := Parse([]byte(file), now, Options{Layout: layoutOf(t, test.users, test.group, test.counter)})
+		if err != nil || describe(table.rows) != test.want {
+			t.Errorf("%+v: got %+v, %v", test, table, err)
+		}
+	}
+}
+
+func TestWrongLayouts(t *testing.T) {
+	for want, flags := range map[string][]string{
+		"need each other":                      {"p:{a}"},
+		`--group "p:{a": put a column's name`:  {"p:{a", "k=b"},
+		`--group "p:{ }": put a column's name`: {"p:{ }", "k=b"},
+		`--counter "views": want a key`:        {"p:{a}", "views"},
+		`--counter "views=": want a key`:       {"p:{a}", "views="},
+		`--counter "k=B": it is there twice`:   {"p:{a}", "k=b", "k=B"},
+		"every row would set the same counter": {"Page path", "k=b"},
+	} {
+		if _, err := ParseLayout(flags[0], flags[1:], false); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%q: got %v", flags, err)
+		}
+	}
+}
+
+func TestMistakesInTablesAreNamed(t *testing.T) {
+	const header = "Page,Views,Likes\n"
+	layout := layoutOf(t, false, "page:{Page}", "views=Views", "likes=Likes")
+	for text, want := range map[string]string{
+		"Pages\nPage;Views;Like\n/;1;2": `the column "Likes" is missing; line 2 has the columns "Page", "Views", "Like"`,
+		`{"page":"/","views":1}`:        `no line has "Likes"; the file has the fields "Page", "Views"`,
+		"Page,Views,Likes,views":        `line 1: the column "views" is there twice`,
+		header + ",221,3":               `line 2: the row has counts, but its column "Page" is empty`,
+		header + "/,1,n/a":              `line 2: in the column "Likes", the value "n/a" is not a whole number`,
+		header + "/,1,200,":             "line 2: the row has 4 cells, but the header has 3",
+		header + "'90s,1,2":             `line 2: the apostrophe in "'90s"`,
+		header + "1.23457E+17,1,2":      "line 2: the name \"1.23457E+17\" is a long number",
+		header + "/,1,\n/,1,":           `line 3: the counter "views" of "page:/" is also in line 2`,
+		"/a,,2\n" + header:              "line 1: the row is above the header",
+	} {
+		if _, err := Parse([]byte(text), now, Options{Layout: layout}); !strings.HasPrefix(fmt.Sprint(err), want) {
+			t.Errorf("%q: got %v", text, err)
+		}
+	}
+	var wide []string
+	for i := range columnsShownMax + 1 {
+		wide = append(wide, fmt.Sprint("c", i))
+	}
+	if _, err := Parse([]byte(strings.Join(wide, ",")), now, Options{Layout: layout}); !strings.Contains(fmt.Sprint(err), `"c99", and others`) {
+		t.Errorf("with too many columns to list: got %v", err)
+	}
+}
+
+func TestNotesOnTables(t *testing.T) {
+	layout := layoutOf(t, false, "video:{Content}", "views=Views")
+	for text, want := range map[string]string{
+		"Content,Title,Views\na,A,3":      "[]",
+		"Content,Views\nTotal,3\na,3":     `rows that look like totals: 1, such as "Total" in line 2`,
+		"Content,Views,expires\na,3,1h":   "sets no expiry times",
+		"Content,Views,User\na,3,someone": "pass --contributions",
+	} {
+		if table, err := Parse([]byte(text), now, Options{Layout: layout}); err != nil || !strings.Contains(fmt.Sprint(table.Notes), want) {
+			t.Errorf("%q: got %+v, %v", text, table, err)
+		}
+	}
+}
+
+// The hash is the default ID of a merge.
+func TestHashDependsOnTheLayout(t *testing.T) {
+	hash := func(counters ...string) string {
+		return Options{Layout: layoutOf(t, false, "{a}", counters...)}.hash("a,b,c\n")
+	}
+	if hash("k=b") == hash("k=c") || hash("k=b", "l=c") != hash("l=c", "k=b") {
+		t.Error("the hash must change with the columns, but not with the order of the flags")
+	}
+	if got, want := (Options{}).hash("a"), "d24ec4f1a98c6e5b"; got != want {
+		t.Errorf("without a layout, the hash is %s, but released versions have %s", got, want)
+	}
+}
+
+func FuzzParseLayout(f *testing.F) {
+	f.Add("{{p}}:{a b}", "k:{c=d}={e}")
+	f.Fuzz(func(t *testing.T, group, counter string) {
+		layout, err := ParseLayout(group, []string{counter}, false)
+		if err != nil {
+			return
+		}
+		var headings, cells []string
+		for _, c := range layout.columns {
+			headings, cells = append(headings, `"`+strings.ReplaceAll(c.name, `"`, `""`)+`"`), append(cells, "7")
+		}
+		text := strings.Join(headings, ",") + "\n" + strings.Join(cells, ",")
+		if table, err := Parse([]byte(text), now, Options{Layout: layout}); err == nil && (len(table.rows) != 1 || table.rows[0].Value != 7) {
+			t.Errorf("%q became %q", text, describe(table.rows))
+		}
+	})
+}
