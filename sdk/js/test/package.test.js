@@ -66,6 +66,12 @@ test('nothing is needed at run time', () => {
   }
 })
 
+test('a package that is installed from git has the version of the next release, as the Python client does', () => {
+  const read = (/** @type {string} */ name) => readFileSync(new URL(name, import.meta.url), 'utf8')
+  const [, next] = /^version = "(.*)"$/m.exec(read('../../python/pyproject.toml')) ?? []
+  assert.deepEqual(['../../../package.json', '../package-lock.json'].map((name) => JSON.parse(read(name)).version), [next, next])
+})
+
 test('the package at the root of the repository is the same', () => {
   const read = (/** @type {string} */ name) => JSON.parse(readFileSync(new URL(name, import.meta.url), 'utf8'))
   const { scripts, files, devDependencies, ...root } = read('../../../package.json')
