@@ -14,7 +14,8 @@ export class TallyCount extends CounterElement {
   /** @param {import('../../types/index.d.ts').Int64 | undefined} value */
   show(value) {
     this.showNumber(this.#count, value)
-    const name = this.hasAttribute('increase') ? this.storeName : undefined
+    // Vue and React 18 write a false value as text, instead of removing the attribute.
+    const name = (this.getAttribute('increase') ?? 'false') === 'false' ? undefined : this.storeName
     this.views?.set(this, name === undefined ? undefined : { name, count: () => this.#increase() })
   }
 

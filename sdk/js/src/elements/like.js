@@ -20,6 +20,8 @@ export class TallyLike extends CounterElement {
   #count
   #status = this.addPart(this.root, 'span', 'status')
   #pressed = false
+  /** Stays true for a moment after the button has lost the focus, so that it outlasts a move. */
+  #focused = false
 
   constructor() {
     super(STYLE)
@@ -30,8 +32,29 @@ export class TallyLike extends CounterElement {
       event.preventDefault() // a link around the button must not be followed
       this.#toggle()
     })
+    this.#button.addEventListener('focus', () => (this.#focused = true))
+    this.#button.addEventListener('blur', () => this.#checkFocusSoon())
     this.#status.className = 'unseen'
     this.#status.setAttribute('role', 'status')
+  }
+
+  /**
+   * Browsers drop the focus when an element moves, as in a list that is sorted by likes. A framework
+   * cannot restore it, because the button is in the shadow root.
+   */
+  connectedCallback() {
+    super.connectedCallback()
+    const { activeElement, body } = this.ownerDocument
+    if (this.#focused && activeElement === body) this.#button.focus({ preventScroll: true })
+  }
+
+  disconnectedCallback() {
+    super.disconnectedCallback()
+    this.#checkFocusSoon()
+  }
+
+  #checkFocusSoon() {
+    queueMicrotask(() => (this.#focused = this.root.activeElement === this.#button))
   }
 
   #toggle() {

@@ -103,6 +103,31 @@ describe('the elements', skipFor(missingForBrowser()), () => {
     assert.deepEqual(await counters('react'), { stars: 1, views: 1 })
   })
 
+  test('keep the focus when their row moves', { timeout }, async (t) => {
+    const contents = `import { flushSync } from 'react-dom'
+      import { createRoot } from 'react-dom/client'
+      const root = createRoot(document.querySelector('main'))
+      window.sort = (...posts) => flushSync(() => root.render(posts.map((post) => <p key={post} id={post}><tally-like group={post} label={post} /></p>)))
+      sort('a', 'b', 'c')`
+    const { outputFiles } = await build({ stdin: { contents, loader: 'jsx', resolveDir: path.join(root, 'sdk/js') }, jsx: 'automatic', bundle: true, write: false })
+    const page = await visit(t, '<main></main><input>')
+    await page.addScriptTag({ content: outputFiles[0].text })
+    await page.getByRole('button', { name: 'a 0' }).waitFor()
+    await page.keyboard.press('Tab')
+    const focusAfter = (/** @type {string} */ move) => page.evaluate(`${move}; nextTask().then(() => document.activeElement.shadowRoot?.activeElement.ariaLabel ?? document.activeElement.tagName)`)
+    const main = "document.querySelector('main')"
+    for (const move of ["sort('b', 'c', 'a')", `${main}.prepend(a)`, `${main}.moveBefore(a, null)`, `{ const row = a; row.remove(); ${main}.append(row) }`, `${main}.append(b)`]) {
+      assert.equal(await focusAfter(move), 'a 0', move)
+    }
+    await page.keyboard.press('Space')
+    await page.getByRole('button', { name: 'a 1' }).waitFor()
+
+    assert.equal(await focusAfter(`document.querySelector('input').focus(); ${main}.prepend(a)`), 'INPUT')
+    await page.getByRole('button', { name: 'a 1' }).focus()
+    await focusAfter('window.row = a; row.remove()')
+    assert.equal(await focusAfter(`${main}.append(row)`), 'BODY', 'a row that returns later has taken the focus')
+  })
+
   for (const [group, list, post, setup = ''] of [
     ['paths', '/', '/post'],
     ['queries', '/', '/?p=1'],

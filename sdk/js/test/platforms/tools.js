@@ -80,7 +80,7 @@ export function bundleWithMetro(files) {
 
 /** @param {string} source of a single-file component */
 export function compileVue(source) {
-  return compileScript(parse(source).descriptor, { id: 'component', inlineTemplate: true }).content
+  return compileScript(parse(source).descriptor, { id: 'component', inlineTemplate: true, templateOptions: { compilerOptions: { isCustomElement: (tag) => tag.startsWith('tally-') } } }).content
 }
 
 /**
