@@ -23,7 +23,7 @@ function Post({ post }) {
   return (
     <article>
       <h2>{post}</h2>
-      <button aria-pressed={likes.value > 0} onClick={likes.toggle}>Likes: {likes.counter}</button>
+      <button disabled={!likes.loaded} aria-pressed={likes.loaded ? likes.value > 0 : undefined} onClick={likes.toggle}>Likes: {likes.counter}</button>
       <button onClick={clap}>Claps: {claps.value}</button>
       <p>Views: {views.value}</p>
       {likes.error && <p role="alert">Likes are not available right now.</p>}

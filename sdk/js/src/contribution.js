@@ -41,7 +41,7 @@ export function liveContribution(tally, group, key, callback) {
 export function shownContribution({ result, error, wanted, refusal, added, ownAdded }, key) {
   const stored = contributionIn(result, key)
   const counter = result ? sum(own(result.counters, key), -stored, wanted ?? stored, added) : undefined
-  return { counter, value: wanted ?? sum(stored, ownAdded), pending: wanted !== undefined, error: refusal ?? error }
+  return { counter, value: wanted ?? sum(stored, ownAdded), loaded: isLoaded({ result, wanted }), pending: wanted !== undefined, error: refusal ?? error }
 }
 
 /**
@@ -53,10 +53,15 @@ export function contributionActions(tally, name, key) {
   const set = (/** @type {Int64} */ value) => Stores.of(tally).contribute(name, value)
   const toggle = () => {
     const { result, wanted } = Stores.of(tally).state(name)
+    // Until then, nobody knows whether the tap should add the contribution or withdraw it.
+    if (!isLoaded({ result, wanted })) return Promise.resolve()
     return set((wanted ?? contributionIn(result, key)) ? 0 : 1)
   }
   return { set, toggle }
 }
+
+/** @type {(state: import('./optimistic.js').State) => boolean} reports whether the user's contribution is known */
+const isLoaded = ({ result, wanted }) => result !== undefined || wanted !== undefined
 
 /** @type {<T>(map: Record<string, T> | undefined, key: string) => T | undefined} */
 export const own = (map, key) => (map && hasOwn(map, key) ? map[key] : undefined)

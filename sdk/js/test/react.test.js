@@ -137,6 +137,18 @@ test('liveContribution shares the state of a hook, and is silent after stop', as
   assert.equal(tally.streams.size, 0)
 })
 
+test('the contribution is unknown until it is loaded or set, and toggle does not guess it', async () => {
+  const tally = new Client()
+  /** @type {unknown[]} */
+  const shown = []
+  const like = liveContribution(/** @type {any} */ (tally), 'post:1', 'likes', ({ loaded, value }) => shown.push([loaded, value]))
+  await like.toggle()
+  assert.deepEqual([shown, tally.calls], [[[false, 0]], []])
+  void like.set(5)
+  assert.deepEqual([shown.at(-1), tally.calls.map(({ name }) => name)], [[true, 5], ['contribute 5']])
+  like.stop()
+})
+
 test('a like that is taken back does not return with a slow stream', async (t) => {
   const { tally, click, seen } = await button(t)
   await click()
@@ -399,7 +411,7 @@ test('a server renders the initial values and starts nothing, and the page hydra
     { group: 'post:1', keys: ['constructor'] }, { ranking: 'hot', limit: 3 }, { group: 'post:1', contributors: 'gifts' }, { group: 'post:1', keys: ['likes'], mine: true },
   ])
   await page.click() // the 7 may include Ann
-  assert.equal(page.buttons()[0].textContent, '♥7')
+  assert.deepEqual([page.buttons()[0].textContent, tally.calls], ['♡7', []])
   await tally.send({ ...likes(1, 7, 1), entries: [{ group: 'post:2' }], count: 4 })
   assert.equal(page.container.textContent, '0 post:2 4♥7')
 })

@@ -273,8 +273,10 @@ export type Operation =
 export interface ShownContribution {
   /** The counter, with the user's change already in it. `undefined` until it is loaded. */
   counter: Int64 | undefined
-  /** The user's contribution. It is 0 if there is none, and until it is loaded. */
+  /** The user's contribution. It is 0 if there is none, and while `loaded` is false. */
   value: Int64
+  /** False until the user's contribution is known. Disable the button meanwhile, and show it as neither on nor off. */
+  loaded: boolean
   /** True while a change is under way. */
   pending: boolean
   /** Why the last change has failed, or else why the nodes refuse to show the counter. */
@@ -282,7 +284,7 @@ export interface ShownContribution {
 }
 
 export interface ContributionActions {
-  /** Contributes 1, or withdraws the contribution if there is one. */
+  /** Contributes 1, or withdraws the contribution if there is one. It does nothing while `loaded` is false. */
   toggle: () => Promise<void>
   /**
    * Sets the contribution; 0 withdraws it. It is shown at once, and rolled back if it fails.
@@ -395,8 +397,8 @@ export interface KickedOutEvent {
 }
 
 /**
- * `disconnected` when no node has answered several attempts, and `connected` when one answers again.
- * The client keeps trying meanwhile.
+ * `disconnected` when several attempts have reached no node, or only nodes without a quorum, and
+ * `connected` when the cluster answers again. The client keeps trying meanwhile.
  */
 export interface NetStateEvent {
   name: 'netStateChange'
@@ -926,6 +928,8 @@ export interface TallyError extends Error {
   status?: number
   /** The log index at which the state machine refused the change. */
   revision?: number
+  /** The group whose state has caused the refusal of a change, as with `out_of_bounds`. */
+  group?: string
   /** With `out_of_bounds`: the counter, and its current value. */
   key?: string
   value?: Int64

@@ -86,6 +86,19 @@ test('the like button of the manual', skipFor(missingForBrowser()), async (t) =>
   assert.deepEqual(await ann.evaluate('seen'), [['♡ 0', '♥ 1', '♥ 2', '♡ 1'], ['♡ 0', '♥ 1', '♡ 0']])
   assert.deepEqual(await bob.evaluate('seen'), [['♡ 0', '♡ 1', '♥ 2', '♥ 1'], ['♡ 0']])
   await shows(await open(second), '♥ 1')
+
+  await t.test('a liked post shows no heart and takes no tap until it is loaded', async () => {
+    const page = await second.newPage()
+    await page.addInitScript('delete window.WebSocket') // so that the route sees every call
+    await page.route('**/v1/**', (route) => route.abort())
+    await page.goto(address)
+    const heart = page.getByRole('button').first()
+    assert.deepEqual([await heart.isDisabled(), await heart.textContent(), await heart.getAttribute('aria-pressed')], [true, '…', null])
+
+    await page.unrouteAll()
+    await click(page)
+    await shows(bob, '♡ 0')
+  })
 })
 
 test('the blog of the manual', skipFor(missingForBrowser()), async (t) => {
