@@ -2,12 +2,15 @@ import { batchingFor } from './batching/batching.js'
 import { Calls } from './calls/calls.js'
 import { Contributions } from './requests/contributions.js'
 import { Counters } from './requests/counters.js'
+import { checkFields } from './requests/fields.js'
 import { query } from './requests/queries.js'
 import { QUEUED } from './pagequeue/queued.js'
 import { Rankings, contributorsPath, rankingPath } from './requests/rankings.js'
 import { EVENT } from './constants.js'
 import { liveContribution } from './contribution.js'
+import { perOwner } from './owner.js'
 import { checkCallback, checkGroup, checkKey, checkOptions } from './parameters.js'
+import { inWorkers } from './platform.js'
 import { Session } from './session.js'
 import { consume } from './subscribe/consumer.js'
 import { Following } from './subscribe/following.js'
@@ -32,8 +35,9 @@ import { download } from './transport/download.js'
 export function assemble(options) {
   const session = new Session(options, download)
   const following = new Following(session)
-  const calls = new Calls(session, following, Boolean(options.guest), batchingFor(session, options))
-  return { session, following, calls, counters: new Counters(calls), live: new LiveQueries(session, new Polling(session, options.pollInterval)) }
+  const calls = new Calls(session, following, Boolean(options.guest), batchingFor(session, options), checkFields)
+  const polling = new Polling(session, options.pollInterval)
+  return { session, following, calls, counters: new Counters(calls), live: perOwner(() => new LiveQueries(session, polling)) }
 }
 
 /** One user's client. It only delegates; types/index.d.ts describes its calls. */
@@ -207,7 +211,7 @@ export class Client {
 
   /** @type {LiveQueries['live']} */
   live(parts, callback, options) {
-    return this.#live.live(parts, callback, options)
+    return this.#live().live(parts, callback, options)
   }
 
   /**
@@ -219,6 +223,7 @@ export class Client {
     checkGroup(group)
     checkKey(key)
     checkCallback(callback)
+    if (inWorkers()) throw new TypeError('liveContribution queues the clicks of one page, so the requests of a Worker cannot share it; use live, contribute and withdraw')
     return liveContribution(/** @type {any} */ (this), group, key, callback)
   }
 

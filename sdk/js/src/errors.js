@@ -25,6 +25,7 @@ const NUMBERS = new Map([
  * @property {boolean} [definite]
  * @property {number} [status] HTTP status, absent without a reply
  * @property {number} [revision] present if the state machine refused the change
+ * @property {string} [group] whose state has caused the refusal
  * @property {string} [key] the counter that would be out of bounds
  * @property {number | bigint} [value] its current value
  * @property {string} [expires] when it expires
@@ -38,7 +39,7 @@ const NUMBERS = new Map([
  */
 
 // An error lacks those of these fields that have no value.
-const OPTIONAL_FIELDS = /** @type {const} */ (['status', 'revision', 'key', 'value', 'expires', 'serverTimeMs', 'param', 'operation', 'requestId', 'idempotencyKey', 'retryAfterMs'])
+const OPTIONAL_FIELDS = /** @type {const} */ (['status', 'revision', 'group', 'key', 'value', 'expires', 'serverTimeMs', 'param', 'operation', 'requestId', 'idempotencyKey', 'retryAfterMs'])
 
 /**
  * `code` is a number of the original SDK. `reason` is an error code of docs/reference/errors.md, or one of
@@ -70,6 +71,15 @@ export class TallyError extends /** @type {new (message: string, options?: Error
    */
   at(operation) {
     return new TallyError(this.reason, this.message, { ...this, cause: this.cause, operation })
+  }
+
+  /**
+   * Returns a copy that names a group. Nodes give only the index of the operation.
+   *
+   * @param {string} group
+   */
+  about(group) {
+    return new TallyError(this.reason, `group ${JSON.stringify(group)}: ${this.message}`, { ...this, cause: this.cause, group })
   }
 
   /**

@@ -15,10 +15,11 @@ export function groupPath(groupID, resource) {
 
 /**
  * @param {unknown} groupID
+ * @param {string} [what] the caller's name for it
  * @returns {asserts groupID is string}
  */
-export function checkGroup(groupID) {
-  checkName('invalid_group', 'groupID', groupID)
+export function checkGroup(groupID, what = 'groupID') {
+  checkName('invalid_group', what, groupID)
 }
 
 /**

@@ -3,7 +3,7 @@
 //
 // Globals are looked up at each use, because programs install polyfills and fake clocks late.
 
-export { globalFetch, inNextServer, inServerRuntime, inWorkers, mayResend, newAsyncContext } from './runtime.js'
+export { currentOwner, globalFetch, inNextServer, inServerRuntime, inWorkers, mayResend, newAsyncContext, newWorkSet } from './runtime.js'
 
 /** Reports whether the client runs in a web page. */
 export function inPage() {

@@ -1,12 +1,8 @@
 // The part of platform.js for servers: Node.js, Deno, Bun, Next.js and Cloudflare Workers.
 
-/**
- * Reports whether the client runs in Cloudflare Workers. A request's timers and connections end with
- * it there, so no call may wait for a call of another request.
- */
-export function inWorkers() {
-  return globalThis.navigator?.userAgent === 'Cloudflare-Workers'
-}
+import { inWorkers } from './workers.js'
+
+export { currentOwner, inWorkers, newWorkSet } from './workers.js'
 
 /** Reports whether the runtime is one for servers. Electron contains Node.js, but runs an app. */
 export function inServerRuntime() {

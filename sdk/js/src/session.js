@@ -8,12 +8,13 @@ import { Guest } from './identity/guest.js'
 import { EVENT, TYPES } from './names.js'
 import { followPage } from './page.js'
 import { checkTimeout, isTimeout } from './parameters.js'
-import { isHidden } from './platform.js'
+import { isHidden, newWorkSet } from './platform.js'
 import { Scope } from './scope.js'
 import { Carriers } from './transport/carriers.js'
 import { Endpoints } from './transport/endpoints.js'
 
 /** @typedef {import('./identity/credentials.js').Identity} Identity */
+/** @template Work @typedef {import('./workers.js').WorkSet<Work>} WorkSet */
 
 const TIMEOUT_MS = 15_000
 const ATTEMPT_MS = 5_000
@@ -22,8 +23,8 @@ const SLOW_ATTEMPT_MS = 15_000
 
 /** Knows who calls, and owns everything that runs for this caller: calls and subscriptions. */
 export class Session {
-  /** @type {Set<import('./subscribe/subscription.js').Subscription>} each adds and removes itself */
-  subscriptions = new Set()
+  /** @type {WorkSet<import('./subscribe/subscription.js').Subscription>} each adds and removes itself */
+  subscriptions = newWorkSet()
   /** The handlers of the program. */
   events = new Emitter((error, name) => this.error(`a handler of ${name} has thrown`, error))
   /** The handlers of the client's own parts, for 'user', 'identified', 'hide', 'wake', 'storage', 'read', 'changed' and 'end'. */
@@ -33,13 +34,15 @@ export class Session {
   ready = true
   /** True while the page is left. Subscriptions then have no connection. */
   suspended = false
+  /** Rises when the caller is replaced by one who may not see the same. */
+  userTerm = 0
   logLevel = 2
   /** @type {Credentials} */
   credentials
-  /** @type {Set<() => void>} the stop function of each watch, live query and renewal of the program */
-  #stops = new Set()
-  /** @type {Set<Scope>} calls in progress */
-  #calls = new Set()
+  /** @type {WorkSet<() => void>} the stop function of each watch, live query and renewal of the program */
+  #stops = newWorkSet()
+  /** @type {WorkSet<Scope>} calls in progress */
+  #calls = newWorkSet()
   /** True if the program has set a time limit for all calls. */
   #hasTimeout
   #loggedIn = false
@@ -165,6 +168,7 @@ export class Session {
     const another = !isSameUser(last, current) && (last.user !== undefined || 'Authorization' in last.headers)
     this.#last = current
     this.#toldExpired = false
+    if (another) this.userTerm++
     for (const subscription of this.subscriptions) subscription.userChanged(another)
     this.carriers.identityChanged(current)
     this.changes.emit('user', { another })
@@ -291,12 +295,12 @@ export class Session {
   }
 
   /**
-   * Reports that no node answers, or that one answers again.
+   * Reports that the cluster is unavailable, or that it answers again.
    *
    * @param {Error} [error]
    */
   #netStateChanged(error) {
-    if (error) this.warn(`no node can be reached, and the client keeps trying: ${error.message}`)
+    if (error) this.warn(`the cluster is unavailable, and the client keeps trying: ${error.message}`)
     this.events.emit(EVENT.NET_STATE_CHANGE, error ? { state: TYPES.NET_STATE_DISCONNECTED, error } : { state: TYPES.NET_STATE_CONNECTED })
   }
 }

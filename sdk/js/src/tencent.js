@@ -1,6 +1,7 @@
 // The names, results and codes of Tencent Cloud Chat's Web SDK: docs/using/original-api.md.
 
 import { batchRequest, decodeResult, singleRequest, withoutOperation } from './requests/change.js'
+import { checkNoOnce } from './requests/fields.js'
 import { onceOf } from './requests/once.js'
 import { Client, assemble } from './client.js'
 import { TallyError, givenUp } from './errors.js'
@@ -93,6 +94,7 @@ export class Chat extends Client {
     const { operations, signal, timeout, idempotencyKey, once: _, ...others } = options ?? {}
     checkArray('operations', operations)
     checkNoOthers(others)
+    operations.forEach(checkNoOnce)
     return respond({ results: await this.#calls.change(operations.map(encodeOperation), batchRequest, { signal, timeout, idempotencyKey, ...onceOf(options) }) })
   }
 

@@ -59,11 +59,42 @@ test('conditions are sent, and the reply says what was done', async (t) => {
   ])
 })
 
-test('a typing error in a condition reaches the node, which refuses it', async (t) => {
+test('a typing error in a condition is refused', async (t) => {
   const node = await FakeNode.start(t, [], problem('invalid_request', { status: 400 }))
   const options = /** @type {any} */ ({ mni: 0 })
-  await assert.rejects(client(t, node).decrease('g', 'a', options), { reason: 'invalid_request' })
-  assert.deepEqual(node.received[0].body, { counters: { a: '1' }, mni: 0 })
+  await assert.rejects(client(t, node).decrease('g', 'a', options), { reason: 'invalid_request', param: 'mni', message: /^decrease has no "mni"; it takes .* min,/ })
+  assert.deepEqual(node.received, [])
+})
+
+test('the errors of a batch advise only spellings that it accepts', async (t) => {
+  const node = await FakeNode.start(t, [], problem('invalid_request', { status: 400 }))
+  const tally = /** @type {any} */ (client(t, node))
+  const good = { op: 'increase', group: 'g', key: 'a' }
+  for (const [operation, message] of /** @type {[object, RegExp][]} */ ([
+    [{ ...good, once: 'order-1' }, /^once is an option of the whole call/],
+    [{ op: 'once', group: 'g', id: 'order-1', ttl: '72h' }, /^once is an option of the whole call/],
+    [{ op: 'require', group: 'g', key: 'a', min: 1, once: 'order-1' }, /^once is an option of the whole call/],
+    [{ ...good, amount: 5 }, /^increase has no "amount"; it takes group, key, value, ttl, ttlIfNone, existing, min, max, clamp, hold$/],
+    [{ ...good, counters: { a: 5 } }, /^increase has no "counters"; it takes group, key, value,/],
+    [{ op: 'increase', group: 'g', counters: { a: 5 } }, /^increase has no "counters"; it takes group, key, value,/],
+    [{ op: 'increase', groupID: 'g', key: 'a' }, /^group must be/],
+    [{ op: 'delete', group: 'g', key: 'a', keys: ['b'] }, /^delete has no "keys"; it takes group, key$/],
+    [{ ...good, op: 'increaseContribution', keep: 'highest', value: 1 }, /^increaseContribution has no "keep"/],
+    [{ ...good, op: 'increase-contribution' }, /^op is not one of .* increaseContribution, .* require$/],
+  ])) {
+    await assert.rejects(tally.batch([good, operation]), { definite: true, operation: 1, message })
+  }
+  await assert.rejects(tally.batchGroupCounters({ operations: [{ op: 'increase', groupID: 'g', counters: { a: 1 }, once: 'order-1' }] }), { message: /^once is an option of the whole call/ })
+  assert.deepEqual(node.received, [])
+})
+
+test('a refusal for a bound names its group', async (t) => {
+  const refusal = { status: 409, revision: 7, key: 'seats', value: '0', detail: 'the counter "seats" is 0' }
+  const node = await FakeNode.start(t, [problem('out_of_bounds', refusal), problem('out_of_bounds', { ...refusal, operation: 1 })])
+  const tally = client(t, node)
+  const expected = { reason: 'out_of_bounds', definite: true, group: 'show:2', key: 'seats', value: 0, message: 'group "show:2": the counter "seats" is 0' }
+  await assert.rejects(tally.decrease('show:2', 'seats', { min: 0 }), expected)
+  await assert.rejects(tally.batch(['show:1', 'show:2'].map((group) => ({ op: 'decrease', group, key: 'seats', min: 0 }))), { ...expected, operation: 1 })
 })
 
 test('options that are no object are refused', async () => {
@@ -123,6 +154,28 @@ for (const count of [1, 3]) {
     up = true
     assert.deepEqual(await reads, [{ a: 1 }, { a: 1 }, { a: 1 }])
     assert.deepEqual(heard, [['disconnected', 'unreachable'], 'connected'])
+  })
+}
+
+for (const count of [1, 3]) {
+  test(`a node without a quorum does not count as connected, among ${count} endpoints`, async (t) => {
+    let quorum = false
+    const answers = [problem('no_leader', { status: 503 }), json({ group: 'g', revision: 1, modRevision: 1, counters: { a: '1' } })]
+    const node = await FakeNode.start(t, [], (request, response) => answers[Number(quorum)](request, response))
+    const tally = connect(Array.from({ length: count }, (_, i) => `${node.url}/${i}`), {
+      ...patient,
+      fetch: (url, init) => (url.startsWith(`${node.url}/0`) ? fetch(url, init) : Promise.reject(new TypeError('Failed to fetch'))),
+    })
+    tally.setLogLevel(4)
+    t.after(() => tally.destroy())
+    /** @type {unknown[]} */
+    const heard = []
+    tally.on('netStateChange', ({ data }) => heard.push(data.state))
+    const read = tally.get('g')
+    await until(() => node.received.length >= 4)
+    assert.deepEqual(heard, ['disconnected'])
+    quorum = true
+    assert.deepEqual([await read, heard], [{ a: 1 }, ['disconnected', 'connected']])
   })
 }
 

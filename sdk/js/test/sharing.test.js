@@ -96,11 +96,11 @@ test('a change that is aborted as soon as it is called is not sent', async (t) =
 test('a change is sent as it was at its call', async (t) => {
   const { tally, node, all } = start(t)
   const [exclusive, ttl] = [['a'], new Date(2e12)]
-  const call = tally.batch([/** @type {any} */ ({ op: 'increase', group: 'g', key: 'n', exclusive, ttl, hold: 'h', clamp: undefined })])
+  const call = tally.batch([/** @type {any} */ ({ op: 'contribute', group: 'g', key: 'n', user: 'ann', exclusive, ttl, clamp: undefined })])
   exclusive.push('b')
   ttl.setTime(0)
   await all([call])
-  assert.deepEqual(node.requests[0].body.operations, [{ op: 'increase', group: 'g', counters: { n: '1' }, exclusive: ['a'], ttl: new Date(2e12).toJSON(), hold: 'h' }])
+  assert.deepEqual(node.requests[0].body.operations, [{ op: 'contribute', group: 'g', user: 'ann', counters: { n: '1' }, exclusive: ['a'], ttl: new Date(2e12).toJSON() }])
 })
 
 test('a counter can have the name of a built-in property', async (t) => {

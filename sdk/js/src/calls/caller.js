@@ -1,6 +1,6 @@
 import { TallyError, givenUp } from '../errors.js'
 import { TIMEOUT_MAX_MS } from '../parameters.js'
-import { inPage, mayResend } from '../platform.js'
+import { inPage, mayResend, newWorkSet } from '../platform.js'
 import { isRefused } from '../transport/request.js'
 import { Scope, backoff, pause } from '../scope.js'
 import { sendAlone } from './attempt.js'
@@ -51,8 +51,8 @@ export class Caller {
   #unauthenticated
   /** @type {import('../batching/dispatcher.js').Dispatcher | undefined} */
   #dispatcher
-  /** @type {Set<Scope>} Node.js would warn if the pauses of many calls listened to one signal */
-  #pauses = new Set()
+  /** @type {import('../workers.js').WorkSet<Scope>} Node.js would warn if the pauses of many calls listened to one signal */
+  #pauses = newWorkSet()
 
   /**
    * @param {import('../transport/endpoints.js').Endpoints} endpoints

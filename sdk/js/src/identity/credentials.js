@@ -1,6 +1,6 @@
 import { TallyError, givenUp, isNextInterruption } from '../errors.js'
 import { TIMEOUT_MAX_MS, checkHeader } from '../parameters.js'
-import { newAbortController } from '../platform.js'
+import { currentOwner, newAbortController } from '../platform.js'
 import { Scope } from '../scope.js'
 import { remainingMs, subjectOf } from './token.js'
 
@@ -34,8 +34,8 @@ export class Credentials {
   #token
   /** When to call the token function again, by Date.now. */
   #dueMs = 0
-  /** @type {Promise<void> | undefined} the running call of the token function */
-  #asking
+  /** @type {WeakMap<object, Promise<void>>} the running call of the token function, by its owner */
+  #asking = new WeakMap()
   /** @type {Identity} */
   #identity
   /** False until the token function has said whether a user is signed in. */
@@ -87,7 +87,8 @@ export class Credentials {
     }
     this.#term.abort(new TallyError('aborted', 'the user has changed, so nothing was sent'))
     this.#term = newAbortController()
-    this.#token = this.#asking = undefined
+    this.#token = undefined
+    this.#asking = new WeakMap()
     this.#dueMs = 0
     this.#answered = false
     this.#update({ headers: {} })
@@ -193,10 +194,11 @@ export class Credentials {
   }
 
   #ask() {
-    const term = this.#term.signal
-    return (this.#asking ??= this.#callTokenFunction(term).finally(() => {
-      if (!term.aborted) this.#asking = undefined
-    }))
+    const asking = this.#asking
+    const owner = currentOwner()
+    const answer = asking.get(owner) ?? this.#callTokenFunction(this.#term.signal).finally(() => asking.delete(owner))
+    asking.set(owner, answer)
+    return answer
   }
 
   /** @param {AbortSignal} term */

@@ -18,6 +18,9 @@ export const resolveURL = (/** @type {string} */ text) => text
 
 // It has none of these.
 export const inWorkers = () => false
+const PROGRAM = {}
+export const currentOwner = () => PROGRAM
+export const newWorkSet = () => new Set()
 export const inNextServer = () => false
 export const inServerRuntime = () => false
 export const fetchCanStream = () => false

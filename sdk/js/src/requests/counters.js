@@ -3,6 +3,7 @@ import { decodeCounters } from '../int64.js'
 import { TIMEOUT_MAX_MS, checkArray, checkGroup, checkNoOthers, checkOptions, checkPrefix, groupPath, withQuery } from '../parameters.js'
 import { encodeQuery } from '../portable.js'
 import { batchRequest, singleRequest, withoutOperation } from './change.js'
+import { checkFields } from './fields.js'
 import { onceOf } from './once.js'
 import { query } from './queries.js'
 import { areCounters, decodeHold } from './replies.js'
@@ -191,9 +192,9 @@ export class Counters {
 
 /** @type {typeof encodeCall} also takes a condition. The elements have none, so /tally.js needs no code for them. */
 function encodeBatchCall(call, index) {
-  if (call?.op !== 'require') return encodeCall(call, index)
   try {
-    return { operation: encodeRequirement(call), plain: () => undefined }
+    checkFields(call)
+    return call.op === 'require' ? { operation: encodeRequirement(call), plain: () => undefined } : encodeCall(call, index)
   } catch (error) {
     throw error instanceof TallyError ? error.at(index) : error
   }

@@ -2,7 +2,7 @@
 
 import { TallyError } from '../errors.js'
 import { encodeInt64 } from '../int64.js'
-import { checkGroup, checkKey, encodeConditions, encodeCounters, namedUser } from '../parameters.js'
+import { checkKey, encodeConditions, encodeCounters, namedUser } from '../parameters.js'
 
 /**
  * Returns a condition in the format of a request. Nodes check how its fields are combined.
@@ -15,7 +15,6 @@ export function encodeRequirement(requirement) {
   const [unset] = Object.entries(requirement).find(([, value]) => value === undefined) ?? []
   if (unset !== undefined) throw TallyError.refused('invalid_request', `${unset} of require is undefined; give it a value, or leave it out`)
   const { op, group, counters, modRevision, ...others } = withoutShortForm(requirement)
-  checkGroup(group)
   return {
     op,
     group,

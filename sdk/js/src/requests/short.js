@@ -2,7 +2,6 @@
 
 import { TallyError } from '../errors.js'
 import { checkKey, encodeOperation } from '../parameters.js'
-import { hasOwn } from '../portable.js'
 
 /**
  * @typedef {object} Kind
@@ -55,13 +54,12 @@ const KINDS = {
 /**
  * Returns the operation of a call, and the function that makes its decoded result plain.
  *
- * @param {any} call such as {op: 'increase', group, key}
+ * @param {any} call such as {op: 'increase', group, key}, which fields.js accepts
  * @param {number} index in the batch
  */
 export function encodeCall(call, index) {
-  const { op, group, ...fields } = call ?? {}
+  const { op, group, ...fields } = call
   try {
-    if (!hasOwn(KINDS, op)) throw TallyError.refused('invalid_request', `op is not one of ${Object.keys(KINDS).join(', ')}, require`)
     const { operation, result } = KINDS[op]
     return {
       operation: encodeOperation(/** @type {any} */ (Object.assign(operation(fields), { groupID: group })), index),

@@ -16,6 +16,8 @@ class Member {
   covered = false
   /** @type {{resolve: () => void, reject: (error: unknown) => void}[]} promises that wait until covered is true */
   waiting = []
+  /** @type {import('./live.js').LiveQueries | undefined} that runs its live query */
+  live
   stop = () => {}
   /** @type {ReturnType<typeof setTimeout> | undefined} runs while newest differs from the live query */
   timer
@@ -39,7 +41,7 @@ export class ConflatedGroups {
 
   /**
    * @param {import('../session.js').Session} session
-   * @param {import('./live.js').LiveQueries} live
+   * @param {() => import('./live.js').LiveQueries} live returns those of the current owner
    * @param {(group: string) => Promise<unknown>} read announces its reply in session.changes
    * @param {Pick<import('./groups.js').Listeners, 'notify' | 'refused'>} listeners
    */
@@ -54,15 +56,19 @@ export class ConflatedGroups {
 
   /** @returns {unknown} why the last request has failed; undefined if it succeeded */
   get failure() {
-    return this.#live.failure
+    return [...new Set([...this.#members.values()].map(({ live }) => live))].find((live) => live?.failure)?.failure
   }
 
   /** @param {string} group */
   add(group) {
-    if (!this.#session.ready || this.#members.has(group)) return
-    const member = new Member()
+    const member = this.#members.get(group) ?? new Member()
+    const live = this.#live()
+    // The caller will wait for a group that is not covered, and the live query of another owner may have ended.
+    if (!this.#session.ready || member.covered || member.live === live) return
     this.#members.set(group, member)
-    member.stop = this.#live.add({
+    member.stop()
+    member.live = live
+    member.stop = live.add({
       parts: [{ group }],
       updated: ([{ error, revision, counters }]) => {
         if (isUnauthenticated(error) && member.covered) return this.#askForTokenLater(member)

@@ -1,11 +1,12 @@
-import { Emitter } from '../emitter.js'
 import { TallyError } from '../errors.js'
 import { EVENT } from '../names.js'
+import { perOwner } from '../owner.js'
 import { checkCallback, checkGroup } from '../parameters.js'
+import { inWorkers } from '../platform.js'
 import { Scope } from '../scope.js'
 import { ConflatedGroups } from './conflated.js'
-import { GroupWatch, WATCHED_GROUPS_MAX } from './groups.js'
-import { isUnauthenticated } from './subscription.js'
+import { WATCHED_GROUPS_MAX } from './groups.js'
+import { Watchers } from './watchers.js'
 import { startWatch } from './watches.js'
 
 /**
@@ -26,13 +27,11 @@ const WATCH_FIRST_MS = 5_000
 export class Following {
   #session
   #watch
-  /** @type {GroupWatch | ConflatedGroups} the source of events */
+  /** @type {import('./groups.js').GroupWatch | ConflatedGroups} the source of events */
   #feed
   #warnedOfBusy = false
-  /** The callbacks of watch, by group. */
   #watchers
-  /** @type {Set<(error: TallyError) => void>} each tells a caller of watch that the nodes refuse the token */
-  #expiries = new Set()
+  #ownWatchers
   #listening = false
   /** True after a change has waited for a watch that still fails. Later changes do not wait. */
   #late = false
@@ -46,19 +45,17 @@ export class Following {
   /** @param {import('../session.js').Session} session */
   constructor(session) {
     this.#session = session
-    this.#watchers = new Emitter((error) => session.error(error))
-    this.#watch = new GroupWatch(session, {
+    this.#watchers = new Watchers(session, {
       notify: (groupID, change) => {
         if (!this.#conflates) this.#notify(groupID, change)
       },
       busy: (groupID) => this.#warnOfBusy(groupID),
-      updated: (groupID, changes) => this.#watchers.emit(groupID, { changes }),
       refused: (groupID, error) => {
         if (!this.#conflates) this.#groupRefused(groupID, error)
-        this.#watchers.emit(groupID, { error })
       },
-      expired: (error) => [...this.#expiries].forEach((expired) => expired(error)),
     })
+    this.#ownWatchers = perOwner(() => new Watchers(session))
+    this.#watch = this.#watchers.groups
     this.#feed = this.#watch
     session.changes.on('user', () => this.#retry())
     session.changes.on('end', () => this.#quitAll())
@@ -67,7 +64,7 @@ export class Following {
   /**
    * Takes events from live queries, while `watch` still gets every change. Call it before any other method.
    *
-   * @param {import('./live.js').LiveQueries} live
+   * @param {() => import('./live.js').LiveQueries} live
    * @param {(group: string) => Promise<unknown>} read
    */
   conflate(live, read) {
@@ -102,44 +99,12 @@ export class Following {
    * @param {import('./watches.js').Listener} listener
    */
   #open(group, listener) {
-    this.#watch.retryToken()
-    const join = this.#conflates ? this.#watchWithoutEvents(group) : this.join(group, { endsWithQuit: false })
-    let told = false
-    /** @type {TallyError | undefined} */
-    let reported
-    // An earlier callback for the same event may have stopped this watch.
-    const running = () => this.#expiries.has(expired)
-    const tell = (/** @type {{data: {changes: Change[], error?: TallyError}}} */ { data: { changes, error } }) => {
-      if (!running()) return
-      if (error) return listener.failed(error)
-      told = true
-      listener.updated(this.#watch.counters(group), changes)
+    if (inWorkers()) {
+      // Events belong to the whole client, so their connection cannot carry the watch of one request.
+      if (!this.#conflates) this.called([group])
+      return this.#ownWatchers().open(group, listener)
     }
-    const expired = (/** @type {TallyError} */ error) => {
-      if (running() && error !== reported) listener.expired((reported = error))
-    }
-    this.#expiries.add(expired)
-    this.#watchers.on(group, tell)
-    join.watched.then(
-      // If the group was watched already, there is no event with its state.
-      () => told || tell({ data: { changes: [] } }),
-      // tell gets the error if the group is refused.
-      (error) => isUnauthenticated(error) && expired(error),
-    )
-    return () => {
-      this.#expiries.delete(expired)
-      this.#watchers.off(group, tell)
-      join.undo()
-    }
-  }
-
-  /** @param {string} group */
-  #watchWithoutEvents(group) {
-    this.#watch.add(group)
-    const undo = () => {
-      if (!this.#watchers.has(group)) this.#watch.remove(group)
-    }
-    return { watched: this.#watch.covered(group), undo }
+    return this.#watchers.open(group, listener, this.#conflates ? undefined : () => this.join(group, { endsWithQuit: false }))
   }
 
   /**

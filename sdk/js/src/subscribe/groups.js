@@ -1,5 +1,6 @@
 import { TallyError } from '../errors.js'
 import { HAS_BIGINT } from '../int64.js'
+import { currentOwner } from '../platform.js'
 import { isRefused } from '../transport/request.js'
 import { BusyMeter } from './busy.js'
 import { applyEvent, isWatchReply } from './events.js'
@@ -46,6 +47,8 @@ export class GroupWatch {
   #cursor
   /** @type {Subscription | undefined} missing while no group is wanted */
   #subscription
+  /** @type {object | undefined} of the subscription */
+  #owner
   /** @type {string[]} the groups of the current request */
   #requested = []
   #admitting = false
@@ -67,6 +70,8 @@ export class GroupWatch {
   add(groupID) {
     if (!this.#session.ready) return
     const member = this.#members.get(groupID)
+    // The caller will wait for the group, and the connection of another owner may have ended.
+    if (!member?.covered && this.#owner !== currentOwner()) this.#disconnect()
     if (!member) {
       this.#members.set(groupID, new Member())
       if (!this.#admitting) this.#interrupt()
@@ -126,11 +131,15 @@ export class GroupWatch {
 
   close() {
     for (const member of this.#members.values()) this.#giveUp(member, new TallyError('aborted', 'the client was closed'))
+    this.#disconnect()
+    this.#cursor = undefined
+    this.#members.clear()
+  }
+
+  #disconnect() {
     this.#subscription?.close()
     this.#subscription = undefined
     this.#admitting = false
-    this.#cursor = undefined
-    this.#members.clear()
   }
 
   /**
@@ -147,6 +156,7 @@ export class GroupWatch {
 
   #start() {
     if (this.#subscription) return
+    this.#owner = currentOwner()
     this.#subscription = new Subscription(this.#session, {
       turn: (receive) => this.#turn(receive),
       judge: (error) => this.#judge(error),

@@ -43,7 +43,8 @@ export class Carriers {
   constructor(config) {
     const form = config.form === 'socket' ? undefined : config.form
     // A custom fetch may add credentials, or choose a proxy or a CA. A socket would bypass it.
-    const sockets = config.form === undefined ? !config.customFetch && !inWorkers() : config.form === 'socket'
+    // In Workers, the socket that all subscriptions share would end with the request that has opened it.
+    const sockets = !inWorkers() && (config.form === undefined ? !config.customFetch : config.form === 'socket')
     const streams = form ? form !== 'poll' : config.customFetch || fetchCanStream()
     const Decoder = textDecoderClass()
     this.#polls = new LongPolls(config)

@@ -27,7 +27,7 @@ export class Endpoint {
    * @param {object} shared by all endpoints of a client
    * @param {Fetch} shared.fetch
    * @param {Download} [shared.download] without it, an attempt ends on time, even while its response arrives
-   * @param {() => void} shared.answered call it when a node has answered
+   * @param {(refusal?: TallyError) => void} shared.answered call it when a node has answered a request or a subscription
    * @param {() => void} shared.succeeded call it instead when a request has succeeded
    * @param {Home} shared.home
    */
@@ -63,7 +63,7 @@ export class Endpoints {
   /** The distance to the next node in the list. */
   #step
   #changed
-  /** How many attempts have failed since a node last answered. */
+  /** How many attempts have failed since the cluster last answered. */
   #failures = 0
   /** @type {Visit | undefined} the first abandoned request since the current node served one */
   #silence
@@ -71,7 +71,7 @@ export class Endpoints {
   /**
    * @param {readonly string[]} urls base URLs of the nodes
    * @param {{fetch?: Fetch, download?: Download}} [options]
-   * @param {(error?: Error) => void} [changed] called with an error when no node answers any more, and without one when a node answers again
+   * @param {(error?: Error) => void} [changed] called with an error when no node reaches the cluster any more, and without one when a node does again
    * @param {() => void} [moved] called when the client follows a cluster that has replaced its own
    */
   constructor(urls, { fetch = globalFetch(), download } = {}, changed = () => {}, moved = () => {}) {
@@ -81,7 +81,7 @@ export class Endpoints {
     const shared = {
       fetch,
       download,
-      answered: () => this.#answered(),
+      answered: (/** @type {TallyError | undefined} */ refusal) => this.#answered(refusal),
       succeeded: () => this.#succeeded(),
       home: this.home,
     }
@@ -144,7 +144,7 @@ export class Endpoints {
     endpoint.leftMs = monotonicMs()
     this.#silence = undefined
     this.#index = (this.#index + this.#step) % this.#list.length
-    if (error instanceof Error && isUnanswered(error) && ++this.#failures === this.#failuresMax) this.#changed(error)
+    if (error instanceof Error && isOutage(error) && ++this.#failures === this.#failuresMax) this.#changed(error)
   }
 
   #returnToSocket() {
@@ -163,7 +163,9 @@ export class Endpoints {
     for (const { socket } of this.#list) socket?.closeIfDead()
   }
 
-  #answered() {
+  /** @param {TallyError} [refusal] */
+  #answered(refusal) {
+    if (refusal && isOutage(refusal)) return
     const back = this.#failures >= this.#failuresMax
     this.#failures = 0
     if (back) this.#changed()
@@ -171,12 +173,12 @@ export class Endpoints {
 }
 
 /**
- * Reports whether an attempt failed without an answer of a node.
+ * Reports whether an attempt has not reached the cluster: no node has answered, or one without a quorum.
  *
  * @param {Error & {reason?: string}} error
  */
-function isUnanswered({ reason }) {
-  return reason === 'unreachable' || reason === 'timeout'
+function isOutage({ reason }) {
+  return reason === 'unreachable' || reason === 'timeout' || reason === 'no_leader' || reason === 'shutting_down'
 }
 
 // A scheme, a host without a user, and a path. A query and a fragment must be empty.

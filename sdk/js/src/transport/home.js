@@ -2,7 +2,7 @@
 // same rules.
 
 import { TallyError } from '../errors.js'
-import { monotonicMs, newAbortController } from '../platform.js'
+import { currentOwner, monotonicMs, newAbortController } from '../platform.js'
 import { Scope, pause } from '../scope.js'
 
 /**
@@ -18,6 +18,8 @@ const SURVEY_MS = 5000
 const SURVEY_PAUSE_MS = 250
 const SURVEY_TIMEOUT_MS = 1000
 const SURVEY_REST_MS = 1000
+// No step of a survey takes this long, unless the survey has ended with its owner.
+const SURVEY_STEP_MAX_MS = SURVEY_MS + 2 * SURVEY_REST_MS
 
 /** The first cluster that answers. The client moves only to a cluster that has replaced it. */
 export class Home {
@@ -29,7 +31,8 @@ export class Home {
   #seen = new Map()
   /** True if home has made a change since the survey began. */
   #served = false
-  #surveying = false
+  /** @type {{owner: object, stepMs: number} | undefined} the running survey, and when it has last made progress */
+  #surveying
   /** @type {Origin | undefined} the last cluster that has said that it was restored from home */
   #successor
   #end = newAbortController()
@@ -106,17 +109,18 @@ export class Home {
    * @param {Origin} other
    */
   async #survey(at, other) {
-    if (this.#surveying) return
-    this.#surveying = true
+    const last = this.#surveying
+    if (last && (last.owner === currentOwner() || monotonicMs() - last.stepMs < SURVEY_STEP_MAX_MS)) return
+    const survey = (this.#surveying = { owner: currentOwner(), stepMs: monotonicMs() })
     this.#served = false
-    if (await this.#isReplaced(at, other)) {
+    if (await this.#isReplaced(at, other, () => (survey.stepMs = monotonicMs()))) {
       this.#id = other.id
       this.#successor = undefined
       this.#moved()
     } else {
       await pause(SURVEY_REST_MS, this.#end.signal)
     }
-    this.#surveying = false
+    this.#surveying = undefined
   }
 
   /**
@@ -125,11 +129,13 @@ export class Home {
    *
    * @param {Endpoint} at
    * @param {Origin} other
+   * @param {() => void} stepped called after each round of questions
    */
-  async #isReplaced(at, other) {
+  async #isReplaced(at, other, stepped) {
     const { signal } = this.#end
     for (const endMs = monotonicMs() + SURVEY_MS; monotonicMs() < endMs;) {
       const answers = await Promise.all(this.#list.map((endpoint) => askReady(endpoint, signal)))
+      stepped()
       if (this.#served || signal.aborted || answers.some(({ id, ready }) => id === this.#id && ready)) return false
       if (answers.every(({ id }, i) => id !== this.#id && (id !== '' || this.#list[i] === at))) return true
       await pause(SURVEY_PAUSE_MS, signal)

@@ -266,7 +266,7 @@ function refusal(response, text, endpoint, request) {
   const retryAfterMs = seconds >= 0 ? seconds * 1000 : undefined
   const problem = parseProblem(text, retryAfterMs)
   if (problem) {
-    endpoint.answered()
+    endpoint.answered(problem)
     return problem
   }
   const definite = !request.mutates || isRefusal(status)

@@ -258,13 +258,15 @@ export class Socket {
     if (this.#closed) return
     if (type === 'ready') return this.#ready(message.requests)
     if (type === 'response') return this.#requests.take(message)
+    // Even a node without a quorum accepts a socket, so only what it says about subscriptions counts.
+    if (problem || type === 'data' || (type === 'progress' && this.#subscribers.has(id))) this.#endpoint.answered(problem)
     if (problem && id === undefined) {
       // The socket was malformed or late, for example because the page was frozen. No subscription is to blame.
       return this.#fail(problem.reason === 'invalid_request' || problem.reason === 'body_too_large' ? this.#unreachable(problem) : problem)
     }
     const subscriber = this.#subscribers.get(id)
     if (problem) {
-      if (subscriber && isPassing(problem) && problem.reason !== 'overloaded') this.#leaveNode()
+      if (subscriber && isPassing(problem) && problem.reason !== 'overloaded') this.#leaveNode(problem)
       subscriber?.end(problem)
     } else if (type === 'data' || type === 'progress') {
       try {
@@ -289,7 +291,6 @@ export class Socket {
     } catch (error) {
       return this.#fail(/** @type {TallyError} */ (error))
     }
-    this.#endpoint.answered()
     this.#closeIfUnused()
   }
 
@@ -306,8 +307,9 @@ export class Socket {
     this.#fail(new TallyError('timeout', `the socket to ${this.#endpoint} ${what}`))
   }
 
-  #leaveNode() {
-    this.#config.endpoints.failed(this.#endpoint)
+  /** @param {TallyError} [error] */
+  #leaveNode(error) {
+    this.#config.endpoints.failed(this.#endpoint, error)
     this.usable = this.#full = false
   }
 
@@ -320,7 +322,7 @@ export class Socket {
   #fail(error) {
     if (this.#closed) return
     if (!this.answered) this.#endpoint.home.lost(this.#endpoint)
-    if (this.answered && (!error || isPassing(error))) this.#leaveNode()
+    if (this.answered && (!error || isPassing(error))) this.#leaveNode(error)
     this.#close(!this.answered, error)
   }
 

@@ -1,11 +1,13 @@
 // Visitors on the page of examples/blog, in a real browser.
 
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { test } from 'node:test'
 import { POSTS } from '../../../../examples/blog/page/posts.js'
+import { site } from '../../../../examples/site.js'
 import { connect } from '../../src/index.js'
 import { launch, missingForBrowser } from './chromium.js'
-import { skipFor } from './cluster.js'
+import { Cluster, skipFor } from './cluster.js'
 import { startExample } from './example.js'
 import { record } from './recorder.js'
 
@@ -112,4 +114,29 @@ test('the blog loads with seven requests, and counts each view and like once', s
     await page.waitForFunction("!Object.keys(localStorage).some((name) => name.startsWith('tally-change '))")
     assert.equal((await reader.get(POSTS[9].group)).likes, 0)
   })
+})
+
+test('the blog shows its notice while the cluster has no quorum', skipFor(missingForBrowser()), async (t) => {
+  const cluster = await Cluster.start()
+  t.after(() => cluster.end())
+  const browser = await launch()
+  t.after(() => browser.close())
+  for (const node of ['n2', 'n3']) await cluster.run('kill', node)
+
+  /** @type {(endpoints: string[], script: string) => Promise<import('playwright-core').Locator>} */
+  async function noticeOf(endpoints, script) {
+    const files = new Map([['/endpoints.js', `export const ENDPOINTS = ${JSON.stringify(endpoints)}`]])
+    const server = site(new URL('../../../../examples/blog/page/', import.meta.url), { files })
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    t.after(() => server.close().closeAllConnections())
+    const page = await browser.newPage()
+    await page.addInitScript(script)
+    await page.goto(`http://127.0.0.1:${/** @type {import('node:net').AddressInfo} */ (server.address()).port}/`)
+    return page.getByText('Likes and views are not available right now.')
+  }
+  // With a single endpoint, as behind a proxy, every attempt gets an answer.
+  const notices = await Promise.all([cluster.endpoints, [cluster.nodes.n1]].flatMap((endpoints) => ['', 'delete window.WebSocket'].map((script) => noticeOf(endpoints, script))))
+  await Promise.all(notices.map((notice) => notice.waitFor()))
+  await cluster.run('start', 'n2')
+  await Promise.all(notices.map((notice) => notice.waitFor({ state: 'hidden' })))
 })
