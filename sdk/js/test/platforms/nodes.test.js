@@ -297,6 +297,33 @@ describe('platforms', skipFor(missingForBrowser()), () => {
     assert.deepEqual(await backend.get('room'), { likes: 30 })
   })
 
+  test('<tally-count> counts a view in Vue only while increase is true', async (t) => {
+    const script = await bundle({
+      'post.js': compileVue(`<script setup>
+          import { ref } from 'vue'
+          const published = ref(false)
+        </script>
+        <template>
+          <tally-count group="vue" counter="draft" :increase="published" />
+          <tally-count group="vue" counter="views" :increase="true" />
+          <button @click="published = true">Publish</button>
+        </template>`),
+      'main.js': `import { createApp } from 'vue'
+        import Post from './post.js'
+        createApp(Post).mount('main')`,
+    })
+    const browser = await launch()
+    t.after(() => browser.close())
+    const page = await visit(t, browser, script)
+    await page.addScriptTag({ url: `${cluster.nodes.n1}/tally.js`, type: 'module' })
+    await page.locator('[counter=views]').getByText('1').waitFor()
+    await page.waitForFunction("!Object.keys(localStorage).some((name) => name.startsWith('tally-change'))")
+    assert.deepEqual(await backend.get('vue'), { views: 1 })
+
+    await page.getByRole('button').click()
+    await page.locator('[counter=draft]').getByText('1').waitFor()
+  })
+
   // This test comes last, because it gives the process a document.
   test('the hooks work in React Native, without BigInt', async (t) => {
     const { mount } = await import('../dom.js')
