@@ -105,7 +105,7 @@ type Config struct {
 	// BackupURLStyle says where a URL has the name of the bucket: "path", "host", or "auto" like "".
 	BackupURLStyle string
 	// BackupEncryption is the server-side encryption that uploads request: "AES256", "aws:kms",
-	// "aws:kms:KEY", or "" for the bucket's default.
+	// "aws:kms:dsse", or "" for the bucket's default. Append ":KEY" to name a KMS key.
 	BackupEncryption string
 	// A bucket also needs BucketKeys, or else BackupInstanceRole. That allows asking the cloud's
 	// metadata service for credentials.

@@ -169,7 +169,7 @@ func (s *settings) flagGroups() []flagGroup {
 			f.DurationVar(&c.BackupInterval, "backup-interval", c.BackupInterval, "how often new writes are uploaded; if all nodes are lost, the writes since the last successful upload are lost")
 			f.DurationVar(&c.BackupKeep, "backup-keep", c.BackupKeep, "retention of the archive: how far back point-in-time recovery can go")
 			BucketFlags(f, c)
-			f.StringVar(&c.BackupEncryption, "backup-encryption", c.BackupEncryption, "server-side `encryption` that uploads request, if the bucket's policy requires it: AES256, aws:kms or aws:kms:KEY (default: that of the bucket)")
+			f.StringVar(&c.BackupEncryption, "backup-encryption", c.BackupEncryption, "server-side `encryption` that uploads request, if the bucket's policy requires it: AES256, aws:kms or aws:kms:dsse; append :KEY to name a KMS key (default: that of the bucket)")
 		}),
 		group("Failover", func(f *pflag.FlagSet) {
 			f.DurationVar(&c.HeartbeatTimeout, "heartbeat-timeout", c.HeartbeatTimeout, "how long a follower waits for a leader before it starts an election")
