@@ -76,6 +76,7 @@ func (s groups) expireCounters(name string, now stamp) (events []history.Event) 
 	for _, key := range g.dropExpired(now.timeMs) {
 		events = append(events, history.Event{Type: string(history.Delete), Group: name, Key: key, Expired: true})
 	}
+	now.lapsed.noteLapsed(name, s[name], g, now)
 	g.modRevision = now.revision
 	s.put(name, g)
 	return events

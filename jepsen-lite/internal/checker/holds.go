@@ -65,7 +65,10 @@ func (g group) readHold(p *history.Part, timeMs int64) history.Outcome {
 // endHold confirms or releases a hold on every counter that has it. A confirm with counters keeps
 // that much of the hold, and undoes the rest.
 func (d *draft) endHold() (code string) {
-	settled := 0
+	unheld := slices.ContainsFunc(d.part.Counters, func(used history.Counter) bool {
+		_, found := d.findShare(share{key: used.Key, id: d.part.Hold})
+		return !found && d.now.lapsed[groupAndID{d.part.Group, used.Key}] <= d.now.timeMs
+	})
 	for _, h := range slices.Clone(d.shares) {
 		if h.contribution || h.id != d.part.Hold {
 			continue
@@ -80,7 +83,6 @@ func (d *draft) endHold() (code string) {
 			if used.Key != h.key {
 				continue
 			}
-			settled++
 			switch held := max(h.amount, -h.amount); {
 			case used.Value > held:
 				d.refused.Counters = []history.Counter{{Key: h.key, Value: held}}
@@ -96,22 +98,22 @@ func (d *draft) endHold() (code string) {
 	if d.outcome.EndedHolds == 0 && d.part.Kind == history.Confirm {
 		return holdNotFound
 	}
-	if settled < len(d.part.Counters) {
+	if unheld {
 		return counterNotFound
 	}
 	return ""
 }
 
-// confirmedMsMax is the longest time for which the ID of a confirmed hold starts no new hold.
+// confirmedMsMax is the longest time for which the ID of a confirmed hold is refused.
 const confirmedMsMax = 10 * 60 * 1000
 
 func startsHold(p *history.Part) bool {
 	return p.Hold != "" && (p.Kind == history.Increase || p.Kind == history.Decrease)
 }
 
-// blocks reports whether a part would start a hold whose ID is among the confirmed ones.
+// blocks reports whether a part has the ID of a confirmed hold. Level 8 blocks only the start of a hold.
 func (known ids) blocks(p *history.Part, now stamp) bool {
-	return startsHold(p) && known[groupAndID{p.Group, p.Hold}] > now.timeMs
+	return (startsHold(p) || now.level >= 9) && known[groupAndID{p.Group, p.Hold}] > now.timeMs
 }
 
 // follow updates the IDs that a request has confirmed, for a part that was applied to the group before.
@@ -123,6 +125,9 @@ func (known ids) follow(p *history.Part, before group, now stamp) {
 	for _, h := range before.shares {
 		if p.Kind == history.Confirm && now.level >= 8 && !h.contribution && h.id == p.Hold {
 			known[id] = max(known[id], min(h.deadlineMs, now.timeMs+confirmedMsMax))
+			if now.level >= 9 {
+				known[id] = now.timeMs + confirmedMsMax
+			}
 		}
 	}
 }

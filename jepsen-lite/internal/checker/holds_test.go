@@ -12,15 +12,15 @@ import (
 	"tally/jepsen-lite/internal/checker"
 )
 
-// TestRulesOfLevel8 compares the model with the state machine before and after the level that has
+// TestRulesForShares compares the model with the state machine before and at the levels that have
 // changed the rules for holds, set, keep and old deadlines.
-func TestRulesOfLevel8(t *testing.T) {
-	for _, level := range []fsm.Level{7, 8} {
+func TestRulesForShares(t *testing.T) {
+	for _, level := range []fsm.Level{7, 8, 9} {
 		w, random := newWorldAt(t, level), rand.New(rand.NewPCG(8, 1))
 		refusals := map[counter.Code]int{}
-		for range 1000 {
-			request := op("watch", contestedChange(random))
-			if second := contestedChange(random); second.Hold == "" || second.TTL == "" || request.Parts[0].TTL == "" { // at most one starts a hold
+		for i := range 1000 {
+			request := op("watch", contestedChange(random, i/20))
+			if second := contestedChange(random, i/20); second.Hold == "" || second.TTL == "" || request.Parts[0].TTL == "" { // at most one starts a hold
 				request.Kind, request.Parts = history.Batch, append(request.Parts, second)
 			}
 			id := w.invoke(request)
@@ -32,7 +32,7 @@ func TestRulesOfLevel8(t *testing.T) {
 			w.now += time.Duration(random.IntN(3)) * time.Millisecond
 		}
 		for _, code := range []counter.Code{counter.HoldConfirmed, counter.CounterInUse, counter.InvalidRequest} {
-			if (refusals[code] > 0) != (level == 8) {
+			if (refusals[code] > 0) != (level >= 8) {
 				t.Errorf("level %d: %d requests ended with %s", level, refusals[code], code)
 			}
 		}
@@ -45,24 +45,36 @@ func TestRulesOfLevel8(t *testing.T) {
 	}
 }
 
-// contestedChange returns a change of one group, whose few counters and IDs are often in use.
-func contestedChange(random *rand.Rand) history.Part {
+// contestedChange returns a change of one group, whose few counters and IDs are often in use. The
+// IDs of holds begin at first, because a confirmed one cannot be used again.
+func contestedChange(random *rand.Rand, first int) history.Part {
 	const group = "watch-a"
 	p := part(history.Increase, group, by(fmt.Sprint("k", random.IntN(3)), int64(random.IntN(3)-1)))
 	id, keep := fmt.Sprint("id-", random.IntN(3)), []string{"", "highest", "lowest"}[random.IntN(3)]
-	switch random.IntN(12) {
-	case 0, 1:
-		return history.Part{Kind: history.Confirm, Group: group, Hold: id}
+	hold := fmt.Sprint("hold-", first+random.IntN(3))
+	if random.IntN(3) == 0 {
+		p.Min, p.Max, p.Clamp = new(int64(0)), new(int64(2)), random.IntN(2) == 0
+	}
+	switch random.IntN(20) {
+	case 0:
+		return history.Part{Kind: history.Confirm, Group: group, Hold: hold}
+	case 1, 8:
+		return history.Part{Kind: history.Confirm, Group: group, Hold: hold, Counters: []history.Counter{by(p.Counters[0].Key, 0)}}
 	case 2:
-		return history.Part{Kind: history.Release, Group: group, Hold: id}
+		return history.Part{Kind: history.Release, Group: group, Hold: hold}
+	case 9:
+		return history.Part{Kind: history.Delete, Group: group, Keys: []string{p.Counters[0].Key}}
+	case 10:
+		p.TTL = "1ms"
 	case 3, 4:
-		p.Kind, p.Keep = history.Set, keep
+		p = history.Part{Kind: history.Set, Group: group, Counters: p.Counters, Keep: keep}
 	case 5, 6:
 		p.Kind, p.Contributor, p.Keep = history.Contribute, id, keep
+		p.Min, p.Max, p.Clamp = nil, nil, false
 	case 7:
 		p.TTL, p.IfNone = "2020-01-01T00:00:00.000Z", true
 	default:
-		p.Hold, p.TTL = id, (time.Duration(1+random.IntN(40)) * time.Millisecond).String()
+		p.Hold, p.TTL = hold, (time.Duration(1+random.IntN(40)) * time.Millisecond).String()
 	}
 	return p
 }

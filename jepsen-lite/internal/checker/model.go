@@ -39,6 +39,9 @@ type stamp struct {
 	timeMs   int64     // log time, Unix milliseconds
 	level    fsm.Level // the active cluster level
 	user     string    // of the change
+	// lapsed says until when a settlement may name a counter that has expired with holds. It outlasts
+	// the groups.
+	lapsed ids
 }
 
 // group is the immutable state of one group. A change returns a new one.
@@ -129,7 +132,7 @@ func (g group) change(p *history.Part, now stamp) (after group, outcome history.
 	switch {
 	case p.Kind == history.Once: // see ids.go
 	case p.Kind == history.Delete:
-		d.delete()
+		code = d.delete()
 	case p.Kind == history.Confirm || p.Kind == history.Release:
 		code = d.endHold()
 	case p.Kind.Contributes():
@@ -160,7 +163,7 @@ func (g group) change(p *history.Part, now stamp) (after group, outcome history.
 
 // delete deletes counters. The outcome has their keys in the order of the request, or sorted if all
 // were deleted.
-func (d *draft) delete() {
+func (d *draft) delete() (code string) {
 	keys := d.part.Keys
 	if d.part.All {
 		keys = nil
@@ -168,6 +171,7 @@ func (d *draft) delete() {
 			keys = append(keys, c.Key)
 		}
 	}
+	endsHolds := slices.ContainsFunc(keys, d.isHeld)
 	for _, key := range keys {
 		if d.drop(key) {
 			d.outcome.Deleted = append(d.outcome.Deleted, key)
@@ -178,6 +182,10 @@ func (d *draft) delete() {
 	if d.part.All {
 		d.outcome.DeletedCount = len(d.outcome.Deleted)
 	}
+	if d.now.level >= 9 && endsHolds && d.hasHoldAfter(0) {
+		return counterInUse
+	}
+	return ""
 }
 
 // whole makes a counter the only one of its group, or changes the expiry of all counters.
@@ -219,6 +227,9 @@ func (g *group) write(key string, value int64, now stamp) {
 func (d *draft) counter(given history.Counter) (code string) {
 	_, existed := find(d.counters, given.Key)
 	if old := valueOf(d.counters, given.Key); existed && d.keeps(old, given.Value) {
+		if up, down := d.held(given.Key, ""); d.now.level >= 9 && up.Cmp(down) != 0 {
+			return counterInUse
+		}
 		d.addResult(given.Key, old, 0)
 		return ""
 	}
@@ -245,12 +256,6 @@ func (d *draft) counter(given history.Counter) (code string) {
 	return ""
 }
 
-// isInUse reports whether a set would change a counter that has holds, or reset one that has contributions.
-func (d *draft) isInUse(given history.Counter) bool {
-	return d.now.level >= 8 && d.part.Kind == history.Set && given.Value != valueOf(d.counters, given.Key) &&
-		slices.ContainsFunc(d.shares, func(s share) bool { return s.key == given.Key && (!s.contribution || given.Value == 0) })
-}
-
 // keeps reports whether an old value stands, because the new one is no better.
 func (d *draft) keeps(old, given int64) bool {
 	return d.part.Keep == "highest" && given <= old || d.part.Keep == "lowest" && given >= old
@@ -260,7 +265,7 @@ func (d *draft) keeps(old, given int64) bool {
 func (d *draft) compute(given history.Counter) (value, applied int64, code string) {
 	_, found := find(d.counters, given.Key)
 	old := valueOf(d.counters, given.Key)
-	value, applied, code = compute(d.part, old, given.Value)
+	value, applied, code = compute(d.besideHolds(given.Key), old, given.Value)
 	switch {
 	case !found && d.part.Existing:
 		return 0, 0, counterNotFound
@@ -336,12 +341,15 @@ func (s groups) change(parts []history.Part, now stamp, confirmed ids) (outcomes
 	for i := range parts {
 		expired = append(expired, s.settle(parts[i].Group, now)...)
 	}
-	before, confirming := make(groups, len(parts)), ids{}
+	before, confirming, lapsedBefore := make(groups, len(parts)), ids{}, ids(nil)
 	for i := range parts {
 		name := parts[i].Group
 		if _, seen := before[name]; !seen {
 			before[name] = s[name]
 		} else if now.level >= 5 { // an earlier part can set a deadline that has passed
+			if g := s[name]; lapsedBefore == nil && g.hasExpired(now.timeMs) {
+				lapsedBefore = maps.Clone(now.lapsed)
+			}
 			events = append(events, s.settle(name, now)...)
 		}
 		after, outcome, caused, code := s[name].change(&parts[i], now)
@@ -351,6 +359,10 @@ func (s groups) change(parts []history.Part, now stamp, confirmed ids) (outcomes
 		if code != "" {
 			for name, old := range before {
 				s.put(name, old)
+			}
+			if lapsedBefore != nil {
+				clear(now.lapsed)
+				maps.Copy(now.lapsed, lapsedBefore)
 			}
 			if code == outOfBounds || code == conditionFailed {
 				return []history.Outcome{outcome}, code, expired, nil

@@ -23,6 +23,7 @@ type replay struct {
 	ids   ids
 	// confirmed has the IDs of confirmed holds.
 	confirmed ids
+	lapsed    ids                    // see stamp
 	rankings  map[string]declaration // by name
 	timeMs    int64                  // log time
 	level     fsm.Level              // 0 before the first term
@@ -59,7 +60,7 @@ type watched struct{ groups, prefixes []string }
 func runReplay(l *committedLog, h *history.History, watched watched, queries []query, result *Result) *replay {
 	r := &replay{
 		log: l, history: h, result: result,
-		state: groups{}, ids: ids{}, confirmed: ids{}, rankings: map[string]declaration{}, remembered: map[string]*entry{},
+		state: groups{}, ids: ids{}, confirmed: ids{}, lapsed: ids{}, rankings: map[string]declaration{}, remembered: map[string]*entry{},
 		ahead: map[string]bool{}, lateRepeats: map[string]*entry{},
 		of: map[uint64][]*entry{}, events: map[string][]history.Event{}, prefixed: map[string][]history.Event{},
 	}
@@ -92,7 +93,7 @@ func (r *replay) answerBelow(queries []query, index uint64) []query {
 func (r *replay) apply(e *entry) {
 	r.timeMs = max(r.timeMs, e.command.TimeMs)
 	e.timeMs, e.level = r.timeMs, r.level
-	now := stamp{e.index, e.timeMs, r.level, e.command.Mutation.User}
+	now := stamp{e.index, e.timeMs, r.level, e.command.Mutation.User, r.lapsed}
 	switch {
 	case e.newCluster:
 		r.state = r.state.inNewCluster(e.index)

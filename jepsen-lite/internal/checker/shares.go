@@ -2,7 +2,6 @@ package checker
 
 import (
 	"cmp"
-	"math"
 	"math/big"
 	"slices"
 	"strings"
@@ -56,17 +55,10 @@ func (g *group) undo(s share, name string, now stamp) []history.Event {
 		return nil
 	}
 	old := valueOf(g.counters, s.key)
-	value := new(big.Int).Sub(big.NewInt(old), big.NewInt(s.amount))
-	switch {
-	case value.IsInt64():
-	case value.Sign() > 0:
-		value.SetInt64(math.MaxInt64)
-	default:
-		value.SetInt64(math.MinInt64)
-	}
-	g.write(s.key, value.Int64(), now)
+	value := nearestInt64(new(big.Int).Sub(big.NewInt(old), big.NewInt(s.amount)))
+	g.write(s.key, value, now)
 	g.modRevision = now.revision
-	return []history.Event{s.event(name, s.amount < 0, value.Int64(), value.Int64()-old)}
+	return []history.Event{s.event(name, s.amount < 0, value, value-old)}
 }
 
 // event returns the event of a share that tried to move its counter up or down, and moved it by

@@ -174,10 +174,15 @@ func ttl(random *rand.Rand) string {
 	return d.String()
 }
 
+// holdID returns one of a few IDs. They change with time, because a confirmed ID is refused for ten minutes.
+func holdID(random *rand.Rand, count int64) string {
+	return fmt.Sprint("order-", time.Now().UnixMilli()/500%100_000+random.Int64N(count))
+}
+
 // heldChange returns a change with a hold, or the end of a hold. The IDs are few, so that holds are
 // renewed, changed and ended. Some requests change or delete the same counters without a hold.
 func heldChange(random *rand.Rand, group string) history.Part {
-	part := history.Part{Kind: history.Decrease, Group: group, Hold: fmt.Sprint("order-", random.IntN(6)),
+	part := history.Part{Kind: history.Decrease, Group: group, Hold: holdID(random, 6),
 		Counters: []history.Counter{{Key: "seats", Value: int64(random.IntN(4))}, {Key: "orders", Value: -1}}[:1+random.IntN(2)]}
 	switch random.IntN(18) {
 	case 0, 1:

@@ -33,9 +33,9 @@ func (w *watched) turn(ctx context.Context, c *client) {
 	case 14, 15:
 		c.sendGuarded(ctx, increase)
 	case 16:
-		c.one(ctx, history.Part{Kind: history.Read, Group: groups[0], Hold: "h" + strconv.Itoa(c.random.IntN(9))})
+		c.one(ctx, history.Part{Kind: history.Read, Group: groups[0], Hold: holdID(c.random, 9)})
 	case 10, 11:
-		held := history.Part{Kind: history.Increase, Group: groups[0], Counters: change, Hold: "h" + strconv.Itoa(c.random.IntN(9)), TTL: ttl(c.random)}
+		held := history.Part{Kind: history.Increase, Group: groups[0], Counters: change, Hold: holdID(c.random, 9), TTL: ttl(c.random)}
 		c.one(ctx, held)
 		c.one(ctx, history.Part{Kind: history.Read, Group: groups[0], Hold: held.Hold})
 		if end := c.random.IntN(3); end > 0 { // otherwise it expires
