@@ -229,6 +229,9 @@ func (c *cluster) write(through *client.Client, group string) []change {
 	if c.status().Level >= 8 {
 		changes = append(changes, changesOfLevel8(group)...)
 	}
+	if c.status().Level >= 9 {
+		changes = append(changes, changesOfLevel9(group)...)
+	}
 	record := func(change *change) {
 		change.key = through.NewIdempotencyKey()
 		change.result = c.send(through, *change)
