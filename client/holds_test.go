@@ -13,6 +13,22 @@ import (
 	"tally/server/servertest"
 )
 
+func TestReleaseAfterConfirm(t *testing.T) {
+	t.Parallel()
+	c, ctx := servertest.Start(t).Client(), t.Context()
+	_, err := c.Batch(ctx, []counter.Operation{
+		client.OpIncrease("g", amounts{"n": 2}, client.Hold("order"), client.TTL(time.Hour)), client.OpConfirmHold("g", "order"),
+	})
+	must(err)
+	if result, err := c.ReleaseHold(ctx, "g", "order"); err != nil || result.Outcomes[0].EndedHolds != 0 {
+		t.Errorf("a deferred release: got %+v, %v, want no ended hold", result, err)
+	}
+	bill := []counter.Operation{client.OpReleaseHold("g", "order"), client.OpIncrease("g", amounts{"n": 2})}
+	if _, err := c.Batch(ctx, bill); !errors.Is(err, counter.HoldConfirmed) {
+		t.Errorf("a second bill: got %v, want %s", err, counter.HoldConfirmed)
+	}
+}
+
 func TestOneHoldIsReadAndFollowed(t *testing.T) {
 	t.Parallel()
 	node := servertest.Start(t)

@@ -172,7 +172,7 @@ func Expire(e counter.Expiry) CallOption { return func(o *callOptions) { o.opera
 // Hold undoes an Increase or Decrease when its [TTL] is over, unless the hold is renewed, confirmed or
 // released before. Using the same ID again replaces the change and the TTL of the hold, so repeated
 // heartbeats count once. The TTL also applies to the hold's counters that the call does not name. After
-// a confirm, the ID fails with counter.HoldConfirmed until its old deadline, but for at most ten minutes.
+// a confirm, the ID fails with counter.HoldConfirmed for ten minutes.
 // An ID has 1 to 128 characters and is unique within the group.
 func Hold(id string) CallOption {
 	return func(o *callOptions) { o.operation.Hold, o.held = id, true }

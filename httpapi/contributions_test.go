@@ -77,7 +77,7 @@ func TestSettle(t *testing.T) {
 		for range 2 {
 			a.do("POST", confirm, `{"counters":{"tokens":1200}}`, "Idempotency-Key", "k").like(`{"group":"g","revision":_,"endedHolds":1}`)
 		}
-		a.do("POST", confirm, `{"counters":{"tokens":1200}}`).problem(counter.HoldNotFound)
+		a.do("POST", confirm, `{"counters":{"tokens":1200}}`).problem(counter.HoldConfirmed)
 		a.do("POST", "/v1/batch", `{"operations":[{"op":"increase","group":"g","counters":{"tokens":50},"hold":"next","ttl":"1m"},
 			{"op":"confirm","group":"g","hold":"next","counters":{"tokens":34}}]}`).ok()
 		a.get(tokens).has(200, 1234)

@@ -137,7 +137,7 @@ func (p *program) completeEndOfHold(c *cobra.Command, kind counter.Kind) {
 			d := document{header: []string{"HOLD", "COUNTERS"}, rows: [][]string{{args[1], strconv.Itoa(ended)}}}
 			d.value = changeJSON(&result, counter.Operation{Kind: kind})
 			if ended == 0 {
-				d.note = "There is no such hold."
+				d.note = "There is no open hold with this ID."
 			}
 			return p.print(d)
 		})
