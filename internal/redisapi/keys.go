@@ -82,12 +82,16 @@ func (v *view) transfer(c change, from, to string, ifMissing error) error {
 // take tells the draft which values a command such as GETDEL deletes and reports. It may end
 // contributions, as any delete does, but must not report held amounts as final.
 func (v *view) take(c *change) {
-	if c.read == nil || len(c.operations) == 0 || c.operations[0].Kind != counter.Delete {
+	if c.read == nil || len(c.operations) == 0 {
 		return
 	}
 	o := &c.operations[0]
+	expires := o.Expiry.Rule == counter.ExpireAt && o.Expiry.Ms <= v.nowMs() // that deletes the whole key
+	if o.Kind != counter.Delete && !expires {
+		return
+	}
 	for _, field := range v.draft.Read(o.Group, counter.AspectValues).Counters {
-		if o.All || slices.Contains(o.Keys, field.Key) {
+		if expires || o.All || slices.Contains(o.Keys, field.Key) {
 			v.draft.Carry(counter.Name{Group: o.Group, Key: field.Key}, counter.AspectUnheld)
 		}
 	}
