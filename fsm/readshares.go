@@ -129,3 +129,19 @@ func (m *Machine) findSome(page *counter.NamePage, user string, limit int) {
 		page.Cursor = string(sorted.After(key[:r.At]))
 	}
 }
+
+// WithoutExpiring subtracts from a value those contributions to a counter that have a deadline. It visits
+// them all under the machine's lock, so it is only for a machine outside a cluster.
+func (m *Machine) WithoutExpiring(n counter.Name, value int64) int64 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	l, name, rest := &m.state.contributions, new(keyBuffer).name(n), wideOf(value)
+	for key := range l.deadlines.From(name) {
+		if !bytes.HasPrefix(key, name) {
+			break
+		}
+		r := wire.Reader[[]byte]{Data: key, At: len(name) + sorted.TimeBytes}
+		rest = rest.plus(wideOf(-l.get(n, string(r.Text())).amount))
+	}
+	return rest.nearest()
+}

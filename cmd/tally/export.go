@@ -30,8 +30,8 @@ of more than 15 digits, as text in a spreadsheet.
 
 With --contributions, each counter is followed by a row for each user, in the order of its ranking.
 An export leaves out holds, rankings of groups, revisions and idempotency keys. The value of a counter
-includes its contributions, and is written as if its holds were released. For a complete copy, use
-"tally backup".
+is written as if its holds were released. It includes its contributions, but those that expire only with
+--contributions. For a complete copy, use "tally backup".
 
 The command downloads a backup, so it needs the role admin, and as much memory as a node.
 
@@ -174,7 +174,7 @@ func (p *program) describeExport(e *bulk.Export, prefix string) {
 		fmt.Fprintf(p.Stderr, "note: no group begins with %q\n", prefix)
 	}
 	if !e.Users && e.Contributions > 0 {
-		fmt.Fprintf(p.Stderr, "note: the export leaves out contributions (%d); --contributions writes them\n", e.Contributions)
+		fmt.Fprintf(p.Stderr, "note: the export leaves out contributions (%d); --contributions writes them; without it, values do not include those that expire\n", e.Contributions)
 	}
 	if e.Holds > 0 {
 		fmt.Fprintf(p.Stderr, "note: the export leaves out holds (%d), and writes each value as if they were released; tally backup keeps them\n", e.Holds)

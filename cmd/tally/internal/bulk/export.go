@@ -20,8 +20,8 @@ const (
 	JSONLines Format = "jsonl"
 )
 
-// Export has counters as of one revision, with the values that they would have if their holds were
-// released.
+// Export has counters as of one revision. Their values include no temporary amount that an import would
+// make permanent: no holds, and contributions with a deadline only if Rows has these too.
 type Export struct {
 	// Rows are sorted by group and key. The contributions follow their counter, in the order of their
 	// ranking.
@@ -103,8 +103,11 @@ func (e *Export) addGroup(machine *fsm.Machine, g counter.GroupSummary) {
 				c.Value, _ = add(c.Value, -hold.Amount)
 			}
 		}
-		e.Rows = append(e.Rows, Row{Group: g.Group, Key: c.Key, Value: c.Value, Expiry: expiryAt(g.Expires[c.Key])})
 		name := counter.Name{Group: g.Group, Key: c.Key}
+		if !e.Users {
+			c.Value = machine.WithoutExpiring(name, c.Value)
+		}
+		e.Rows = append(e.Rows, Row{Group: g.Group, Key: c.Key, Value: c.Value, Expiry: expiryAt(g.Expires[c.Key])})
 		e.Contributions += machine.Contributors(name, counter.RankQuery{Limit: 1}).Count
 		if e.Users {
 			e.addContributions(machine, name)

@@ -25,8 +25,8 @@ type HoldReader interface {
 	MayHaveHolds(ctx context.Context, prefix string) bool
 }
 
-// Held returns the counters that have open holds, and that the import would set to another value,
-// sorted by name. Nodes refuse to set them. Held changes nothing.
+// Held returns the counters that have open holds, and that the import would set, sorted by name.
+// Nodes refuse to set them. Held changes nothing.
 // After an error, counters may be missing.
 //
 // Each group costs a request, so Held checks at most groupsMax.
@@ -35,7 +35,7 @@ func (t *Table) Held(ctx context.Context, cluster HoldReader, groupsMax int, pro
 	err := readEach(ctx, cluster.Query, t.groups, partOfGroup, func(rows []Row, found *counter.Reading) {
 		for rows := range runs(rows, sameCounter) {
 			total := totalOf(rows) // contributions alone change a counter by a difference, which is safe
-			if total != nil && slices.ContainsFunc(found.Counters, func(c counter.Counter) bool { return c.Key == total.Key && c.Value != total.Value }) {
+			if total != nil && slices.ContainsFunc(found.Counters, func(c counter.Counter) bool { return c.Key == total.Key }) {
 				changed[total.Group] = append(changed[total.Group], total.Key)
 			}
 		}
