@@ -547,6 +547,7 @@ paths:
       x-tally-role: service
       tags: [counters]
       summary: Release a hold, and undo its change
+      description: For ten minutes after a confirm, the error is `hold_confirmed`.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
       responses:
@@ -2216,7 +2217,7 @@ components:
       description: |
         For `increase` and `decrease`: undo the change when `ttl` is over, unless this hold is renewed, confirmed or
         released before. The same hold again replaces its change on the counters that it names, and its `ttl` on all
-        of them. After a confirm, the ID gets `hold_confirmed` until its old deadline, but for at most ten minutes.
+        of them. After a confirm, every write with the ID gets `hold_confirmed` for ten minutes.
       type: string
       minLength: 1
       maxLength: 128

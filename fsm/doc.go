@@ -20,7 +20,8 @@
 //	families.go     which of the following files has the code for each kind of operation
 //	op_counters.go  set, increase, decrease, delete: applied, stored for retries, and refused
 //	op_holds.go     the same for holds; op_contributions.go for contributions
-//	confirmed.go    the IDs of confirmed holds, which start no new hold for a while
+//	confirmed.go    the IDs of confirmed holds, which are refused for a while
+//	laws.go         what holds and contributions forbid; sums.go adds them up
 //	op_once.go      the same for once; ids.go stores its IDs
 //	op_require.go   the same for conditions
 //	decision.go     the premises of a transaction, and its reply
@@ -29,7 +30,7 @@
 //	spent.go        idempotency keys that have no result in that table, but must be refused
 //	limits.go       the limits of that table; limits_jepsen.go has smaller ones for tests
 //	ledger.go       shares of counters, which can be undone; readshares.go reads them
-//	quotas.go       the totals of memory quotas; ledgercharges.go charges for shares
+//	quotas.go       the totals of memory quotas; ledgercharges.go and idscharges.go charge for more
 //	usage.go        the memory of the groups under a prefix
 //	deadlines.go    when the next counter or share expires, and what happens then
 //	overdue.go      how mutations avoid shares that have expired and are not undone yet

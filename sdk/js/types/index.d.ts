@@ -169,7 +169,7 @@ export interface Conditions extends Expiry, Existing {
    * An ID for the change, which is undone when the `ttl` is over. That is then the time of the hold
    * and not of the counter. The same hold again sets its amount and time, so a heartbeat counts
    * once. The time applies to all counters of the hold. After a confirm, the ID is rejected with the
-   * reason `hold_confirmed` until its old deadline, but for at most ten minutes.
+   * reason `hold_confirmed` for ten minutes.
    */
   hold?: string
 }
@@ -735,7 +735,7 @@ export interface Chat {
   /** Increases a counter by `value`, or by 1. A counter that does not exist starts at 0. */
   increase(group: string, key: string, options?: { value?: Int64 } & Conditions & ChangeOptions): Promise<Counter>
   decrease(group: string, key: string, options?: { value?: Int64 } & Conditions & ChangeOptions): Promise<Counter>
-  /** Rejects with the reason `counter_in_use` if it would change a counter with open holds, or reset one with contributions to 0. */
+  /** Rejects with the reason `counter_in_use` if the counter has open holds, or if the value is 0 or below the sum of its contributions. */
   set(group: string, key: string, value: Int64, options?: Expiry & Existing & Best & ChangeOptions): Promise<Counter>
   /** Returns all counters of a group, from the cluster and never from a cache. */
   get(group: string, options?: CallOptions): Promise<Record<string, Int64>>
@@ -743,10 +743,13 @@ export interface Chat {
   delete(group: string, key: string, options?: ChangeOptions): Promise<boolean>
   /**
    * Ends a hold, and its change stays. Rejects with the reason `hold_not_found` if there is none,
-   * because its time is up.
+   * because its time is up, and with `hold_confirmed` for ten minutes after a confirm.
    */
   confirmHold(group: string, hold: string, options?: Settlement & ChangeOptions): Promise<void>
-  /** Ends a hold, and undoes its change now. Returns whether there was one. */
+  /**
+   * Ends a hold, and undoes its change now. Returns whether it was open. After a confirm it returns false,
+   * so it can stand in `finally`, whereas a batch with this operation rejects with `hold_confirmed`.
+   */
   releaseHold(group: string, hold: string, options?: ChangeOptions): Promise<boolean>
   /**
    * Makes changes in order, all of them or none. It counts as one change towards the rate limit. A

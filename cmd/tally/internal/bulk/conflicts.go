@@ -71,7 +71,12 @@ func (l *liveCounter) isUnfinished() bool {
 
 // isReset reports whether the file sets the counter to 0, and contributes nothing to it.
 func (l *liveCounter) isReset() bool {
-	return l.total != nil && l.value != 0 && !slices.ContainsFunc(l.rows, func(r Row) bool { return r.Value != 0 })
+	return l.total != nil && !slices.ContainsFunc(l.rows, func(r Row) bool { return r.Value != 0 })
+}
+
+// isLowered reports whether the file has only a total, which is positive and lowers the counter.
+func (l *liveCounter) isLowered() bool {
+	return len(l.rows) == 1 && l.total != nil && 0 < l.total.Value && l.total.Value < l.value
 }
 
 // readLive returns the counters of the table that exist. It reports replaced contributions to c.
@@ -101,7 +106,7 @@ func (t *Table) readLive(ctx context.Context, cluster ValueReader, c *comparison
 					contributions = append(contributions, contribution{&rows[i], live})
 				}
 			}
-			if len(rows) == 1 && live.isReset() {
+			if len(rows) == 1 && live.isReset() || live.isLowered() {
 				resets = append(resets, live)
 			}
 		}
@@ -156,21 +161,24 @@ func contributionTo(found *counter.Reading, key string) counter.Contribution {
 }
 
 // sumOtherContributions extends given to all contributors, where that decides whether the value can
-// include the file's new contributions.
+// include the file's new contributions, or can be lowered.
 func sumOtherContributions(ctx context.Context, cluster ValueReader, counters []*liveCounter) error {
 	reads, running := errgroup.WithContext(ctx)
 	reads.SetLimit(pagesInFlight)
 	for _, live := range counters {
-		if live.total != nil || live.newcomer == nil || !live.hasOthers() || running.Err() != nil {
+		if (live.total != nil || live.newcomer == nil) && !live.isLowered() || !live.hasOthers() || running.Err() != nil {
 			continue
 		}
 		reads.Go(func() (err error) {
 			live.given = 0
 			for page := (counter.RankPage{More: true}); page.More && err == nil; {
-				page, err = cluster.Contributors(running, live.newcomer.Group, live.newcomer.Key, counter.RankQuery{Limit: counter.RankEntriesMax, After: page.Cursor})
+				page, err = cluster.Contributors(running, live.rows[0].Group, live.rows[0].Key, counter.RankQuery{Limit: counter.RankEntriesMax, After: page.Cursor})
 				for _, entry := range page.Entries {
 					live.given += entry.Value
 				}
+			}
+			if live.isLowered() && errors.Is(err, counter.Forbidden) { // as in countContributors
+				return nil
 			}
 			return err
 		})
@@ -222,6 +230,8 @@ func (c *comparison) judge(live *liveCounter) {
 	case total == nil:
 	case live.isReset() && live.hasOthers():
 		c.problems.addf(total, "the row resets %s to 0, but the counter has contributions; delete the counter first, or remove the row", total.what())
+	case live.isLowered() && total.Value < live.given:
+		c.problems.addf(total, "the row lowers %s to %d, but its contributions add up to %d; delete the counter first, or remove the row", total.what(), total.Value, live.given)
 	case live.isUnfinished():
 	case live.value != total.Value:
 		c.replace(total, live.value)

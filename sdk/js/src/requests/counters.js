@@ -90,8 +90,13 @@ export class Counters {
    * @param {string} hold
    * @param {ChangeOptions} [options]
    */
-  releaseHold(group, hold, options) {
-    return this.#calls.changeShort({ op: 'releaseHold', group, hold }, options)
+  async releaseHold(group, hold, options) {
+    try {
+      return await this.#calls.changeShort({ op: 'releaseHold', group, hold }, options)
+    } catch (/** @type {any} */ error) {
+      if (error?.reason === 'hold_confirmed') return false // so that the call can stand in `finally`
+      throw error
+    }
   }
 
   /**
