@@ -57,7 +57,8 @@ type search struct {
 	tries     int
 }
 
-// expand tries every move in one state, and ends the shares of each state that is new.
+// expand tries every move in one state, and ends all shares after each success. It does so even if the
+// book is not new, because a fault can lie in shares that the node has kept or lost.
 func (s *search) expand(c *caller, from state) {
 	isReached := false // a refusal changes nothing, so the next move can follow it
 	for i := range s.moves {
@@ -74,9 +75,11 @@ func (s *search) expand(c *caller, from state) {
 		if isReached = !succeeded && err == nil; succeeded {
 			s.successes[m]++
 		}
-		if err == nil && !s.seen[to.book] {
-			s.seen[to.book], s.next = true, append(s.next, to)
+		if succeeded && err == nil {
 			err = endShares(c, to.book)
+		}
+		if !s.seen[to.book] {
+			s.seen[to.book], s.next = true, append(s.next, to)
 		}
 		if err != nil {
 			c.t.Errorf("%v, after:\n%s", err, describe(to.path))
