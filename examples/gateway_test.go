@@ -35,20 +35,22 @@ type gateway struct {
 	url   string
 	cmd   *exec.Cmd
 	input io.Closer
+	log   strings.Builder // complete after stop
 }
 
 // startGateway starts a worker. keys is JSON with the arguments of each Key.
 func startGateway(t *testing.T, keys string, nodes ...string) *gateway {
 	cmd := exec.CommandContext(t.Context(), "asyncio-python", "-B", "testdata/gateway_worker.py", keys)
 	cmd.Env = append(os.Environ(), "PYTHONPATH=../sdk/python", "TALLY_ENDPOINTS="+strings.Join(nodes, ","))
-	cmd.Stderr = os.Stderr
+	g := &gateway{t: t, cmd: cmd}
+	cmd.Stderr = io.MultiWriter(os.Stderr, &g.log)
 	input, inErr := cmd.StdinPipe()
 	output, outErr := cmd.StdoutPipe()
 	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Wait() }) // the end of the test has killed it, or stop has waited already
-	g := &gateway{t: t, cmd: cmd, input: input}
+	g.input = input
 	if err := json.NewDecoder(output).Decode(&g.url); err != nil {
 		t.Fatal(err)
 	}
@@ -220,6 +222,30 @@ func TestGatewayBillsCallsThatAShutdownEnds(t *testing.T) {
 	want := map[string]int64{"credit": 970, "budget": 30, "requests": 2, "tokens": 15, "concurrent": 0}
 	if got := gatewayNumbers(t, node.Client(), "acme", "key", started); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestGatewayDoesNotBillAConfirmedCallAgain(t *testing.T) {
+	need.Program(t, "asyncio-python")
+	node, started := servertest.Start(t), time.Now()
+	g := startGateway(t, `{"key": {"organization": "acme"}}`, node.URL())
+	g.topUp("acme", "payment", 1000)
+	hangUp := g.call("key", 7, true)
+	for hold, err := range node.Client().Holds(t.Context(), "credit:acme") {
+		if err == nil {
+			_, err = node.Client().ConfirmHold(t.Context(), "credit:acme", hold.ID)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	hangUp()
+	g.stop()
+	if got, want := gatewayNumbers(t, node.Client(), "acme", "key", started)["credit"], int64(1000-gatewayEstimate*gatewayPrice); got != want {
+		t.Errorf("the credit is %d, want %d", got, want)
+	}
+	if strings.Contains(g.log.String(), "Refused") {
+		t.Error("the settlement has raised an exception")
 	}
 }
 
