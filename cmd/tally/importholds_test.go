@@ -32,8 +32,8 @@ func mustRun(t *testing.T, stdin string, args ...string) string {
 	return output
 }
 
-func TestImportRefusesToChangeHeldCounters(t *testing.T) {
-	const header, refusal = "group,key,user,value\n", `changes counters that have open holds: 1, such as "stock" of "item:1";`
+func TestImportRefusesToSetHeldCounters(t *testing.T) {
+	const header, refusal = "group,key,user,value\n", `sets counters that have open holds: 1, such as "stock" of "item:1";`
 	overwrite := []string{"--overwrite"}
 	for _, test := range []struct {
 		name, rows string
@@ -43,7 +43,7 @@ func TestImportRefusesToChangeHeldCounters(t *testing.T) {
 		{"an import", "item:1,stock,,30\nitem:1,views,,9\n", overwrite, true},
 		{"a dry run", "item:1,stock,,30\n", []string{"--overwrite", "--dry-run"}, true},
 		{"a total with contributions", "item:1,stock,,30\nitem:1,stock,ann,2\n", overwrite, true},
-		{"the value that the counter has", "item:1,stock,,1\n", nil, false},
+		{"the value that the counter has", "item:1,stock,,1\n", nil, true},
 		{"another counter of the group", "item:1,views,,9\n", overwrite, false},
 		{"a merge", "item:1,stock,,30\n", []string{"--merge"}, false},
 	} {

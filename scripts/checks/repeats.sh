@@ -11,6 +11,6 @@ named ./cmd/internal/serve "TestStrangersDoNotDisturbALoadedCluster TestStranger
 named ./internal/redisapi "TestAgainstRedis" -seeds 6
 named ./internal/redisapi/internal/script "TestProgramsAgreeWithRedis" -programs 5000 -seed "$(first_seed)"
 named ./examples "TestRedisClients" -kills 10
-named ./cmd/tally/internal/bulk "TestExportAndImportAreInverse TestExportAndImportGiveTheSameState" -rapid.checks 500
+named ./cmd/tally/internal/bulk "TestExportAndImportAreInverse TestExportAndImportGiveTheSameState TestImportNeverDropsDoublesOrRenamesARow" -rapid.checks 500
 named ./internal/state/draft "TestAgainstTheStateMachine" -rapid.checks 500
 named ./internal/replication/storage "TestLogCacheAnswersAsTheLog" -rapid.checks 500
