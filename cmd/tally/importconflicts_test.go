@@ -28,7 +28,9 @@ func TestImportLosesAndDoublesNothing(t *testing.T) {
 		"withdrawn":         {before: "@,likes,,2\n" + who, command: "withdraw @ bob likes", rows: "@,likes,,2\n" + who, refusal: "is 1 in the cluster", likes: 2},
 		"withdrawn-like":    {before: who, command: "withdraw @ bob likes", rows: who, refusal: `line 3: .*"bob".*withdrawn.*--overwrite`, likes: 2},
 		"newer-gift":        {command: "contribute @ ann likes=9", rows: who, refusal: `contribution of "ann" .* is 9 in the cluster`, likes: 2},
-		"total-without-cy":  {command: "contribute @ cy likes=2", rows: "@,likes,,2\n" + who, refusal: "whom the file does not name", likes: 2},
+		"total-without-cy":  {command: "contribute @ cy likes=2", rows: "@,likes,,2\n" + who, refusal: "less than its contributions", likes: 2, overwriteFails: true},
+		"total-with-cy":     {before: "@,likes,,3", command: "contribute @ cy likes", rows: "@,likes,,4\n" + who, refusal: "whom the file does not name; to add", likes: 4},
+		"total-below-likes": {before: who, rows: "@,likes,,1", refusal: "less than its contributions", likes: 2, overwriteFails: true},
 		"doubled":           {before: "@,likes,,2", rows: who, refusal: "line 2: .*may already include it.*--merge", likes: 2, overwriteFails: true},
 		"doubled-beside-cy": {before: "@,likes,,2", command: "contribute @ cy likes", rows: who, refusal: "the value 3, which may", likes: 3, overwriteFails: true},
 		"reset":             {before: who, rows: "@,likes,,0", refusal: "delete the counter first", likes: 2, overwriteFails: true},
@@ -50,7 +52,7 @@ func TestImportLosesAndDoublesNothing(t *testing.T) {
 				if after := mustRun(t, "", line("get @")...); after != before {
 					t.Errorf("the refused import has changed %q to %q", before, after)
 				}
-				if code, output := runWith(t, file, line("import --overwrite -")...); (code != exitOK) != test.overwriteFails {
+				if code, output := runWith(t, file, line("import --overwrite -")...); (code != exitOK) != test.overwriteFails || strings.Contains(output, "counter_in_use") {
 					t.Errorf("with --overwrite: exit code %d and %q", code, output)
 				}
 			}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math/big"
 	"slices"
 	"time"
 
@@ -50,6 +51,7 @@ type liveCounter struct {
 	contributors int   // in the cluster; 0 if that does not matter
 	named        int   // how many of them the file names
 	given        int64 // the sum of their contributions
+	others       int64 // the sum of the other contributions; 0 if that does not matter
 	lastLine     int   // the last line that names one of them
 	newcomer     *Row  // the first row of a user who is not yet a contributor, or nil
 }
@@ -74,9 +76,16 @@ func (l *liveCounter) isReset() bool {
 	return l.total != nil && !slices.ContainsFunc(l.rows, func(r Row) bool { return r.Value != 0 })
 }
 
-// isLowered reports whether the file has only a total, which is positive and lowers the counter.
+// isLowered reports whether the file's total is positive, and lowers the value that the counter has after
+// the file's contributions. A total below those alone does not count, because addTotals raises it from -1.
 func (l *liveCounter) isLowered() bool {
-	return len(l.rows) == 1 && l.total != nil && 0 < l.total.Value && l.total.Value < l.value
+	return l.total != nil && l.total.Value > 0 && !isBelowContributions(l.total, l.rows) && l.totalIsBelow(l.value-l.given)
+}
+
+// totalIsBelow reports whether the file's total is less than its contributions and a further amount.
+func (l *liveCounter) totalIsBelow(amount int64) bool {
+	sum := sumOfContributions(l.rows)
+	return sum.Add(sum, big.NewInt(amount)).Cmp(big.NewInt(l.total.Value)) > 0
 }
 
 // readLive returns the counters of the table that exist. It reports replaced contributions to c.
@@ -106,7 +115,7 @@ func (t *Table) readLive(ctx context.Context, cluster ValueReader, c *comparison
 					contributions = append(contributions, contribution{&rows[i], live})
 				}
 			}
-			if len(rows) == 1 && live.isReset() || live.isLowered() {
+			if len(rows) == 1 && (live.isReset() || live.isLowered()) {
 				resets = append(resets, live)
 			}
 		}
@@ -160,7 +169,7 @@ func contributionTo(found *counter.Reading, key string) counter.Contribution {
 	return counter.Contribution{}
 }
 
-// sumOtherContributions extends given to all contributors, where that decides whether the value can
+// sumOtherContributions sets others, where that decides whether the value can
 // include the file's new contributions, or can be lowered.
 func sumOtherContributions(ctx context.Context, cluster ValueReader, counters []*liveCounter) error {
 	reads, running := errgroup.WithContext(ctx)
@@ -170,11 +179,11 @@ func sumOtherContributions(ctx context.Context, cluster ValueReader, counters []
 			continue
 		}
 		reads.Go(func() (err error) {
-			live.given = 0
+			live.others = -live.given
 			for page := (counter.RankPage{More: true}); page.More && err == nil; {
 				page, err = cluster.Contributors(running, live.rows[0].Group, live.rows[0].Key, counter.RankQuery{Limit: counter.RankEntriesMax, After: page.Cursor})
 				for _, entry := range page.Entries {
-					live.given += entry.Value
+					live.others += entry.Value
 				}
 			}
 			if live.isLowered() && errors.Is(err, counter.Forbidden) { // as in countContributors
@@ -222,7 +231,7 @@ func (c *comparison) compareExpiry(row *Row, liveMs int64) {
 func (c *comparison) judge(live *liveCounter) {
 	total := live.total
 	switch {
-	case total == nil && live.newcomer != nil && live.value != live.given:
+	case total == nil && live.newcomer != nil && live.value != live.given+live.others:
 		c.problems.addf(live.newcomer, "%s would be added to the value %d, which may already include it; "+
 			"if it does, begin the counter with a row that has an empty user and the total; otherwise use --merge", live.newcomer.what(), live.value)
 	case total == nil && live.newcomer != nil && live.named > 0 && !live.hasFirstRows() && !c.overwrite:
@@ -230,8 +239,9 @@ func (c *comparison) judge(live *liveCounter) {
 	case total == nil:
 	case live.isReset() && live.hasOthers():
 		c.problems.addf(total, "the row resets %s to 0, but the counter has contributions; delete the counter first, or remove the row", total.what())
-	case live.isLowered() && total.Value < live.given:
-		c.problems.addf(total, "the row lowers %s to %d, but its contributions add up to %d; delete the counter first, or remove the row", total.what(), total.Value, live.given)
+	case live.isLowered() && live.totalIsBelow(live.others):
+		c.problems.addf(total, "the row lowers %s to %d, which is less than its contributions; those of users whom the file does not name add up to %d; "+
+			"delete the counter first, correct the total, or use --merge", total.what(), total.Value, live.others)
 	case live.isUnfinished():
 	case live.value != total.Value:
 		c.replace(total, live.value)
