@@ -1,8 +1,8 @@
 import { batchingFor } from './batching/batching.js'
 import { Calls } from './calls/calls.js'
+import { advice } from './requests/advice.js'
 import { Contributions } from './requests/contributions.js'
 import { Counters } from './requests/counters.js'
-import { checkFields } from './requests/fields.js'
 import { query } from './requests/queries.js'
 import { QUEUED } from './pagequeue/queued.js'
 import { Rankings, contributorsPath, rankingPath } from './requests/rankings.js'
@@ -35,7 +35,7 @@ import { download } from './transport/download.js'
 export function assemble(options) {
   const session = new Session(options, download)
   const following = new Following(session)
-  const calls = new Calls(session, following, Boolean(options.guest), batchingFor(session, options), checkFields)
+  const calls = new Calls(session, following, Boolean(options.guest), batchingFor(session, options), advice)
   const polling = new Polling(session, options.pollInterval)
   return { session, following, calls, counters: new Counters(calls), live: perOwner(() => new LiveQueries(session, polling)) }
 }

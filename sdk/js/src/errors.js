@@ -74,15 +74,6 @@ export class TallyError extends /** @type {new (message: string, options?: Error
   }
 
   /**
-   * Returns a copy that names a group. Nodes give only the index of the operation.
-   *
-   * @param {string} group
-   */
-  about(group) {
-    return new TallyError(this.reason, `group ${JSON.stringify(group)}: ${this.message}`, { ...this, cause: this.cause, group })
-  }
-
-  /**
    * The error for invalid parameters, which are not sent.
    *
    * @param {string} reason

@@ -1,7 +1,7 @@
 // The names, results and codes of Tencent Cloud Chat's Web SDK: docs/using/original-api.md.
 
 import { batchRequest, decodeResult, singleRequest, withoutOperation } from './requests/change.js'
-import { checkNoOnce } from './requests/fields.js'
+import { checkNoOnce } from './requests/advice.js'
 import { onceOf } from './requests/once.js'
 import { Client, assemble } from './client.js'
 import { TallyError, givenUp } from './errors.js'

@@ -36,7 +36,7 @@ export class Calls {
   #bulks
   #proves
   #guest
-  #checkCall
+  #advice
   /** True if each request must be made by its own call, in that call's async context. */
   #separate
   /** @type {Identity | undefined} the last caller that was over the rate limit */
@@ -47,14 +47,14 @@ export class Calls {
    * @param {import('../subscribe/following.js').Following} following
    * @param {boolean} guest the client has the option guest
    * @param {import('../batching/batching.js').Batching} batching
-   * @param {(call: object) => void} [checkCall] refuses unknown fields; missing in /tally.js, whose calls are its own
+   * @param {typeof import('../requests/advice.js').advice} [advice] missing in /tally.js, whose calls are its own
    */
-  constructor(session, following, guest, { reads, dispatcher, bulks, proves, separate = false }, checkCall) {
+  constructor(session, following, guest, { reads, dispatcher, bulks, proves, separate = false }, advice) {
     if (dispatcher) session.caller.limitBy(dispatcher)
     this.session = session
     this.following = following
     this.#guest = guest
-    this.#checkCall = checkCall
+    this.#advice = advice
     this.#separate = separate
     this.#reads = reads
     this.#bulks = bulks
@@ -156,7 +156,7 @@ export class Calls {
   async changeShort(call, options, requestOf = batchRequest) {
     const { signal, timeout, idempotencyKey, once: _, ...fields } = checkOptions(options)
     Object.assign(fields, call)
-    this.#checkCall?.(fields)
+    this.#advice?.checkFields(fields)
     const { operation, plain } = encodeCall(fields, 0)
     const [result] = await this.change([operation], requestOf, { signal, timeout, idempotencyKey, once: onceOf(options).once, patient: true, click: CLICK in fields })
     return plain(result)
@@ -185,7 +185,7 @@ export class Calls {
       session.changes.emit('changed', reply)
       return (reply.results ?? [reply]).map(decodeResult)
     }, (error) => {
-      throw withGroup(error, operations)
+      throw this.#advice?.withGroup(error, operations) ?? error
     })
   }
 
@@ -269,16 +269,4 @@ export class Calls {
     session.requireReady()
     return session.within(options, (scope) => session.credentials.use({ needsUser: false, scope }, (identity) => call(identity, scope)))
   }
-}
-
-/**
- * Names the group in a refusal of the state machine. Other errors stay as they are.
- *
- * @param {unknown} error
- * @param {Operation[]} operations of the call
- */
-function withGroup(error, operations) {
-  if (!(error instanceof TallyError) || error.revision === undefined) return error
-  const refused = operations[error.operation ?? (operations.length === 1 ? 0 : -1)]
-  return refused ? error.about(refused.group) : error
 }

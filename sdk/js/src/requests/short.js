@@ -54,7 +54,7 @@ const KINDS = {
 /**
  * Returns the operation of a call, and the function that makes its decoded result plain.
  *
- * @param {any} call such as {op: 'increase', group, key}, which fields.js accepts
+ * @param {any} call such as {op: 'increase', group, key}, which advice.js accepts
  * @param {number} index in the batch
  */
 export function encodeCall(call, index) {

@@ -140,11 +140,12 @@ describe('a Worker with one client', skipFor(missingForCluster()), () => {
       const visit = await start(t, workerWith(`const tally = connect('${cluster.nodes.n1}', { token: async () => '${TOKEN}', ...${options} })
         const routes = { view: (group, write) => ${subscribe}, forget: (_, write) => tally.userChanged().then(() => write('asked')) }`))
       const viewers = []
-      for (const likes of [0, 1, 2, 3]) {
+      for (const likes of [0, 1, 2, 3, 4]) {
         viewers.push(await visit(`/view/${name}`))
         await viewers.at(-1).sees(`${likes}`)
         if (likes === 2) viewers.shift().hangUp()
-        if (likes === 3) await (await visit('/forget')).sees('asked') // reconnects the watches of other requests
+        if (likes === 3) viewers.pop().hangUp()
+        if (likes === 4) await (await visit('/forget')).sees('asked') // reconnects the watches of other requests
         await backend.increase(name, 'likes')
         for (const viewer of viewers) await viewer.sees(`${likes + 1}`)
       }

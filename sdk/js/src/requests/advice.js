@@ -1,5 +1,5 @@
-// The fields of the changes with short names. The client checks them itself, because the nodes would
-// advise the spellings of the HTTP API, such as "counters" for key and value.
+// Errors in the terms of the program's own call. The nodes would advise the spellings of the HTTP
+// API, such as "counters" for key and value, and name an operation only by its index.
 
 import { TallyError } from '../errors.js'
 import { checkGroup } from '../parameters.js'
@@ -43,3 +43,18 @@ export function checkNoOnce(operation) {
   if (operation?.op !== 'once' && operation?.once === undefined) return
   throw TallyError.refused('invalid_request', "once is an option of the whole call, not of an operation; pass {once: 'payment-17'} beside the operations")
 }
+
+/**
+ * Names the group in a refusal of the state machine. Other errors stay as they are.
+ *
+ * @param {unknown} error
+ * @param {{group: string}[]} operations of the call
+ */
+function withGroup(error, operations) {
+  if (!(error instanceof TallyError) || error.revision === undefined) return error
+  const group = (operations.length === 1 ? operations[0] : operations[error.operation ?? -1])?.group
+  if (group === undefined) return error
+  return new TallyError(error.reason, `group ${JSON.stringify(group)}: ${error.message}`, { ...error, cause: error.cause, group })
+}
+
+export const advice = { checkFields, withGroup }
