@@ -1,5 +1,5 @@
-// Tells a quiet stream from an unavailable cluster. The event netStateChange is not enough, because
-// a node that has lost its quorum still answers.
+// Tells a quiet stream from an unavailable cluster. The event netStateChange comes too late for a
+// live stream, because it waits for several attempts, each of which can take seconds.
 
 const QUIET_MS = 5000
 const READ_TIMEOUT_MS = 5000 // longer than an election
