@@ -35,9 +35,6 @@ func numberIn(t *testing.T, pattern string, text []byte, err error) int {
 	return int(number)
 }
 
-// noRoomForKeys is in the refusal for a key beyond fsm.IdempotencySpentMax.
-const noRoomForKeys = "no room to remember"
-
 // fullNode is a node whose state and idempotency table a test fills.
 type fullNode struct {
 	*launch.Node
@@ -68,7 +65,7 @@ func (n fullNode) post(path, field string, item func(i int) string) (response st
 	await.True(n.t, "the node to accept "+path, func() bool {
 		body, err := n.send(http.MethodPost, path, `{"`+field+`":[`+strings.Join(items, ",")+`]}`)
 		response = string(body)
-		return err == nil && (!strings.Contains(response, `"status":50`) || strings.Contains(response, noRoomForKeys))
+		return err == nil && !strings.Contains(response, `"status":50`)
 	})
 	return response
 }
@@ -91,8 +88,8 @@ func (n fullNode) wantPeakBelow(limitMiB int, when string) {
 }
 
 // TestFullIdempotencyTableFitsTheChart: keys without a timestamp last a day, so even a quiet cluster
-// fills its table. The node also has a full state, and results that reach the table's limit of bytes.
-// Spent keys come last. They reach their limit only if the node applies about 12,000 writes per second.
+// fills its table. The node also has a full state, results that reach the table's limit of bytes, and
+// the most spent keys.
 func TestFullIdempotencyTableFitsTheChart(t *testing.T) {
 	values, err := os.ReadFile("../../deploy/helm/tally/values.yaml")
 	limitMiB := numberIn(t, `limits: \{ memory: (\d+)Gi \}`, values, err) << 10
@@ -132,30 +129,29 @@ func TestFullIdempotencyTableFitsTheChart(t *testing.T) {
 	}
 	n.wantPeakBelow(limitMiB, "with a full state")
 
+	// Small writes are faster, so they use most of the room for spent keys.
 	const rounds = fsm.IdempotencyEntriesMax * 5 / 4 / 1000
+	for round := range fsm.IdempotencySpentMax/1000 - rounds - 2 {
+		n.post("/v1/bulk", "changes", func(i int) string {
+			return fmt.Sprintf(`{"idempotencyKey":"%d-%d","operations":[{"op":"increase","group":"g","counters":{"a":1}}]}`, round, i)
+		})
+	}
 	for round := range rounds {
 		if response := sendKeys(1 + round); strings.Contains(response, `"error"`) {
 			t.Fatalf("round %d: %.500s", round, response)
 		}
 	}
-	if keys := n.metric("tally_fsm_idempotency_keys"); keys < fsm.IdempotencyEntriesMax*99/100 {
-		t.Fatalf("the table has only %d keys", keys)
+	keys, spent := n.metric("tally_fsm_idempotency_keys"), n.metric("tally_fsm_idempotency_spent_keys")
+	n.wantPeakBelow(limitMiB, fmt.Sprintf("with %d keys and %d spent keys", keys, spent))
+	if keys < fsm.IdempotencyEntriesMax*99/100 || keys+spent < fsm.IdempotencySpentMax*99/100 {
+		t.Error("the table is not full; spent keys expire too soon unless the node applies 14,000 writes per second")
 	}
-	n.wantPeakBelow(limitMiB, "with a full table")
-
-	lastRound := rounds
-	for !strings.Contains(sendKeys(lastRound+1), noRoomForKeys) {
-		if lastRound++; lastRound > 2*fsm.IdempotencySpentMax/1000 {
-			t.Fatalf("this machine is too slow: %d keys are spent", n.metric("tally_fsm_idempotency_spent_keys"))
-		}
-	}
-	n.wantPeakBelow(limitMiB, fmt.Sprint("with ", n.metric("tally_fsm_idempotency_spent_keys"), " spent keys"))
 
 	if _, err := n.Process.End(syscall.SIGTERM, time.Minute); err != nil {
 		t.Fatal(err)
 	}
 	start()
-	if response := sendKeys(lastRound); strings.Count(response, `"replayed":true`) != 1000 {
+	if response := sendKeys(rounds); strings.Count(response, `"replayed":true`) != 1000 {
 		t.Errorf("after a restart, the retries get %.500s", response)
 	}
 	n.wantPeakBelow(limitMiB, "after a restart")

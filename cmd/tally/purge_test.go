@@ -19,11 +19,15 @@ import (
 	"tally/internal/testkit/need"
 )
 
-// filesWith returns the files below dir that contain a text.
+// filesWith returns the files below dir that contain a text. It skips the history, which a purge leaves
+// as it is.
 func filesWith(t *testing.T, dir, text string) (found []string) {
 	t.Helper()
 	files := os.DirFS(dir)
 	err := fs.WalkDir(files, ".", func(name string, entry fs.DirEntry, err error) error {
+		if name == "history" {
+			return fs.SkipDir
+		}
 		if err != nil || entry.IsDir() {
 			return err
 		}

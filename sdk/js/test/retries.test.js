@@ -12,7 +12,7 @@ import { byTier, chanceOf } from './fakenode.js'
  */
 
 const limited = { ...problem('rate_limited', 429), headers: { 'Retry-After': '1' } }
-const unavailable = problem('no_leader', 503)
+const unavailable = { ...problem('no_leader', 503), headers: { 'Retry-After': '2' } }
 
 /** @type {Record<string, Fate>} */
 const FATES = {
@@ -23,7 +23,7 @@ const FATES = {
   resent: { copyMs: 10 },
   'resent, and the first copy late': { copyMs: 4000 },
   'resent to the rate limit': { answer: limited, copyMs: 4000 },
-  'resent to an outage': { answer: unavailable, delayMs: 1100, copyMs: 10 },
+  'resent to an outage': { answer: unavailable, copyMs: 10 },
 }
 const SKEWS_MS = [0, 63_000]
 
