@@ -72,7 +72,7 @@ func TestRiseToLevel9(t *testing.T) {
 	send(counter.OutOfBounds, sellOne("release", "balcony"))
 	send(counter.HoldConfirmed, client.OpReleaseHold("release", "order"))
 	send(counter.AlreadyApplied, client.OpOnce("release", "payment", time.Hour))
-	send(nil, client.OpIncrease("release", map[string]int64{"balcony": 0}, client.TTL(time.Millisecond)))
+	send(nil, client.OpIncrease("release", map[string]int64{"balcony": 0}, client.TTL(time.Second)))
 	await.True(t, "a held counter to expire", func() bool {
 		got, err := c.client.Get(t.Context(), "release")
 		return err == nil && fmt.Sprint(got.Counters) == "[{boxes 2} {stalls 1}]"
