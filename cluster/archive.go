@@ -58,7 +58,7 @@ func (n *Node) unarchived() *compaction.Unarchived {
 	}
 }
 
-// refuseBootstrap is members.Config.RefuseBootstrap.
+// refuseBootstrap is members.Life.RefuseBootstrap.
 func (n *Node) refuseBootstrap(ctx context.Context) string {
 	// A node with a cluster ID has passed this check, and its cluster may have a series by now.
 	if n.config.Archive == nil || n.identity.ClusterID() != "" {

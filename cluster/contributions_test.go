@@ -87,7 +87,7 @@ func TestRanksSurviveSnapshotsAndBackups(t *testing.T) {
 		}
 		away.Wipe()
 		machine, store := fsm.NewMachine(fsm.Config{}), openStopped(t, away)
-		if err := errors.Join(machine.Restore(io.NopCloser(bytes.NewReader(backup.Body))), cluster.BeginCluster(store, machine), store.Close()); err != nil {
+		if err := errors.Join(machine.Restore(io.NopCloser(bytes.NewReader(backup.Body))), cluster.BeginCluster(store, machine, nil), store.Close()); err != nil {
 			t.Fatal(err)
 		}
 		away.Disk().Kill()

@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"tally/cluster/internal/lifecycle"
+	"tally/cluster/internal/members"
 	"tally/cluster/internal/olddata"
 	"tally/counter"
 	"tally/fsm"
@@ -22,8 +24,15 @@ import (
 
 // BeginCluster writes the data of a new cluster with one member, the owner of the store. The state
 // of the machine becomes the new cluster's initial state; see fsm.Machine.BeginCluster. The
-// store must be new.
-func BeginCluster(store *storage.Store, machine *fsm.Machine) error {
+// store must be new. survivor is nil unless the state is the node's own.
+func BeginCluster(store *storage.Store, machine *fsm.Machine, survivor *Survivor) error {
+	record := lifecycle.Restored(machine.ClusterID())
+	if survivor != nil {
+		record = lifecycle.Recovered(survivor.ClusterID, survivor.record)
+	}
+	if err := members.SaveRecord(store.Stable, record); err != nil {
+		return err
+	}
 	identity, _, err := store.Identity.Load()
 	if err != nil {
 		return err
@@ -78,6 +87,8 @@ type Survivor struct {
 	Unusable string
 	// Dropped, if not empty, says which data after LastIndex cannot be used because of corruption.
 	Dropped string
+
+	record lifecycle.Record
 }
 
 // ErrIncomplete means that only a part of a survivor's data can be read. It wraps storage.ErrDamaged.
@@ -123,6 +134,9 @@ func ReadSurvivor(store *storage.Store, machine *fsm.Machine) (Survivor, error) 
 		Others:    map[string]string{},
 		Unusable:  identity.Unusable,
 		Dropped:   dropped,
+	}
+	if record, _ := members.ReadRecord(store.Stable); record != nil { // a corrupt one only names fewer old clusters
+		s.record = *record
 	}
 	if s.LastIndex == 0 {
 		return s, fmt.Errorf("%s has no data of a cluster yet", identity.NodeID)

@@ -5,11 +5,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"tally/cluster/internal/lifecycle"
 	"tally/cluster/internal/message"
 	"tally/cluster/internal/status"
 	"tally/counter"
@@ -47,7 +47,7 @@ func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
 	answers[n.config.NodeID] = self
 
 	active, held := n.machine.ActiveLevel()
-	restore, _ := n.membership.Refusal()
+	life := n.members.Life.Load()
 	cluster := counter.Cluster{
 		ClusterID: n.identity.ClusterID(),
 		Node:      n.config.NodeID,
@@ -56,10 +56,10 @@ func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
 		Level:     int(active),
 		LevelHeld: held,
 		Members:   []counter.Member{},
-		NotReady:  n.notReady(),
-		Restore:   restore,
+		Restore:   map[lifecycle.Phase]counter.RestoreState{lifecycle.Waiting: counter.RestoreWaiting, lifecycle.Replaced: counter.RestoreReplaced}[life.Phase],
 		Archive:   archiveOf(answers),
 	}
+	cluster.Reason, cluster.NotReady = n.notReady()
 	hashes := comparableHashes(answers)
 	for _, server := range n.raft.Servers() {
 		id := string(server.ID)
@@ -160,8 +160,8 @@ func (n *Node) ID() string { return n.identity.ClusterID() }
 // Removed reports whether this node was removed from its cluster.
 func (n *Node) Removed() bool { return n.members.Removed() }
 
-// Refuse returns a definite error while this node serves no clients, because it was restored and waits
-// for the old cluster to stop, or because a restore has replaced its cluster. Otherwise it returns nil.
+// Refuse returns a definite error while this node serves no clients, because of another cluster; see
+// the package lifecycle. Otherwise it returns nil.
 func (n *Node) Refuse() *counter.Error { return n.membership.Refuse() }
 
 // Origin returns the ID of the cluster, and whether the cluster began with the data of another one;
@@ -175,7 +175,8 @@ func (n *Node) Origin() (id string, restored bool) {
 
 // missingLeader says why this node knows no leader.
 func (n *Node) missingLeader() string {
-	reason := cmp.Or(n.members.MissingQuorum(), n.unreachableLeader(), "an election is in progress")
+	_, missing := n.members.MissingQuorum()
+	reason := cmp.Or(missing, n.unreachableLeader(), "an election is in progress")
 	if err := n.lookupError(); err != nil {
 		return fmt.Sprintf("a name does not resolve (%v); check DNS: %s", err, reason)
 	}
@@ -196,19 +197,21 @@ func (n *Node) unreachableLeader() string {
 	return ""
 }
 
-// notReady returns the detail of the first failed check of readiness, or "". Later ones follow from it.
-func (n *Node) notReady() string {
-	if _, reason := n.membership.Refusal(); reason != "" {
-		return reason
+// notReady returns the first failed check of readiness, if there is one. Later ones follow from it.
+func (n *Node) notReady() (reason counter.Reason, detail string) {
+	life := n.members.Life.Load()
+	if life.Refuses() {
+		return life.Reason, life.Detail
 	}
 	for _, check := range n.Ready(false) {
 		if !check.OK && check.Name == status.CheckCaughtUp {
-			return "it is catching up: " + check.Detail
+			return "", "it is catching up: " + check.Detail
 		} else if !check.OK {
-			return check.Detail
+			reason, _ = n.members.MissingQuorum()
+			return cmp.Or(reason, life.Reason), check.Detail
 		}
 	}
-	return ""
+	return "", ""
 }
 
 // lookupError returns a failed lookup that may keep nodes apart: that of a member which does not
@@ -224,34 +227,29 @@ func (n *Node) lookupError() error {
 	return n.port.LookupError(n.exchange.PeerAddr)
 }
 
-// exclusion returns why this node refuses clients after a restore, or is refused by its own, or "".
+// exclusion returns why this node's state refuses clients, or why its cluster refuses this node, or "".
 func (n *Node) exclusion() string {
-	_, reason := n.membership.Refusal()
-	return cmp.Or(reason, n.members.Exclusion())
+	if life := n.members.Life.Load(); life.Refuses() {
+		return life.Detail
+	}
+	return n.members.Exclusion()
 }
 
 // memberProblem returns why this node is not a member that the other members can find, or "".
 func (n *Node) memberProblem() string {
-	if reason := n.exclusion(); reason != "" {
-		return reason
-	}
+	life := n.members.Life.Load()
 	server, isMember := n.raft.Server(n.config.NodeID)
-	if !isMember {
-		return cmp.Or(n.members.Progress.String(), n.config.NodeID+" is not a member yet")
-	}
-	if recorded, current := string(server.Address), n.exchange.PeerAddr; recorded != current {
-		// After a restart, other nodes would look for this node at the recorded address.
+	recorded, current := string(server.Address), n.exchange.PeerAddr
+	switch exclusion := n.exclusion(); {
+	case exclusion != "":
+		return exclusion
+	case !isMember:
+		return cmp.Or(life.Detail, n.config.NodeID+" is not a member yet")
+	case recorded != current: // after a restart, other nodes would look for this node at the recorded address
 		return fmt.Sprintf("the cluster still has %s at %s, not at %s; move no other node until it has", n.config.NodeID, recorded, current)
-	}
-	return cmp.Or(n.wrongCluster(), n.unsettled())
-}
-
-// unsettled returns why this member does not have the vote that its settings ask for, or "".
-func (n *Node) unsettled() string {
-	if peers := n.membership.Peers; peers != nil {
-		return peers.Unsettled()
-	}
-	if n.config.NonVoter {
+	case life.Reason != "" && life.Reason != counter.ReasonNoPlace, n.membership.Peers != nil && !life.Settled:
+		return life.Detail
+	case n.membership.Peers != nil || n.config.NonVoter:
 		return ""
 	}
 	return n.membership.Displacing(n.config.NodeID)
@@ -263,30 +261,4 @@ func (n *Node) peersMismatch() string {
 		return peers.Mismatch()
 	}
 	return ""
-}
-
-// wrongCluster returns an error message if --join or --initial-cluster describes a different
-// cluster than this node belongs to, and "" otherwise. The initial cluster may list former members.
-func (n *Node) wrongCluster() string {
-	if problem := n.joiner.OtherCluster.Load(); problem != nil && !n.membership.HasReplacedOtherCluster() {
-		return *problem
-	}
-	if n.raft.IsRestored() { // its initial cluster is still the old one
-		return ""
-	}
-	known := n.raft.MemberIDs()
-	for _, member := range slices.Concat(n.machine.Members(), n.identity.Members()) {
-		known = append(known, member.ID)
-	}
-	var unknown []string
-	for _, member := range n.config.InitialCluster {
-		if !slices.Contains(known, member.ID) {
-			unknown = append(unknown, member.ID)
-		}
-	}
-	if len(unknown) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("the initial cluster names %s, never a member of the cluster that %s has data of; to add a node, start it with an empty data directory and --join %s",
-		strings.Join(unknown, " and "), n.config.NodeID, n.exchange.PeerAddr)
 }

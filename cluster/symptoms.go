@@ -13,7 +13,7 @@ const usualRestartsMax = 2
 // addSymptoms adds those that concern the Raft node.
 func (n *Node) addSymptoms(symptoms *counter.Symptoms) {
 	if n.notReadyRounds.Load() >= notReadyRoundsMin {
-		symptoms.NotReady = n.notReady()
+		_, symptoms.NotReady = n.notReady()
 	}
 	if n.raft.Leads() {
 		symptoms.DiskRefusal = n.disk.RefusalText(true)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"tally/cluster/internal/lifecycle"
 	"tally/cluster/internal/status"
 	"tally/cluster/internal/writes"
 	"tally/counter"
@@ -34,6 +35,7 @@ func (n *Node) watchLeadership() {
 
 	for {
 		n.leadership.Notify()
+		n.life.Called(lifecycle.Answer{})
 		n.observeLeader()
 		n.backoff.ResetIfLed()
 		var retry <-chan time.Time
@@ -82,7 +84,7 @@ func (n *Node) openTerm() error {
 			return err
 		}
 	}
-	n.membership.AwaitFirstLook()
+	n.life.AwaitFirstLook()
 	if term := n.raft.CurrentTerm(); n.raft.Leads() {
 		n.openedTerm.Store(term)
 	}

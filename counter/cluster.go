@@ -15,11 +15,34 @@ type Cluster struct {
 	Members   []Member `json:"members"` // sorted by ID
 	// NotReady says why the node that answers is not ready for clients. It is "" if the node is ready.
 	NotReady string `json:"notReady,omitempty"`
+	// Reason is the code for NotReady, if that has one.
+	Reason Reason `json:"reason,omitempty"`
 	// Restore is set while that node serves no clients because of a restore. NotReady then says what to do.
 	Restore RestoreState `json:"restore,omitempty"`
 	// Archive is nil without a continuous backup.
 	Archive *Archive `json:"archive,omitempty"`
 }
+
+// Reason is a code for a cause that programs must recognize, so that none of them compares sentences.
+type Reason string
+
+// Why a node is not ready.
+const (
+	ReasonNoPlace      Reason = "no_place"      // it is not yet the member that its settings ask for
+	ReasonChecking     Reason = "checking"      // it is looking for other clusters, which takes a few seconds
+	ReasonOldCluster   Reason = "old_cluster"   // it was restored, and waits for nodes of the old cluster
+	ReasonReplaced     Reason = "replaced"      // a restored cluster serves in place of its own
+	ReasonWrongCluster Reason = "wrong_cluster" // it is alone, and its settings name another cluster
+	ReasonSettings     Reason = "settings"      // its settings do not describe its cluster
+	ReasonRemoved      Reason = "removed"       // it was removed from its cluster
+	ReasonTooOld       Reason = "too_old"       // it cannot work with the version of another member
+)
+
+// Why a write was refused.
+const (
+	ReasonBacklog Reason = "backlog" // expired holds or contributions of its group are still being undone
+	ReasonQuota   Reason = "quota"   // its prefix is full, and not the whole state
+)
 
 // RestoreState says why a node serves no clients after a restore or a recovery.
 type RestoreState string

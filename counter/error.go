@@ -141,6 +141,8 @@ type Error struct {
 	Code Code
 	// Detail is a human-readable explanation of what happened and what to do.
 	Detail string
+	// Reason tells apart causes that share a Code. It is set only on nodes, and is "" for most errors.
+	Reason Reason `json:",omitempty"`
 	// Param is the name of the invalid parameter, header or field, "" if there is none.
 	Param string
 	// Operation is the index of the failed operation in a batch. For a watch of several groups, it
@@ -182,6 +184,12 @@ func Errorf(code Code, format string, arguments ...any) *Error {
 // WithParam sets e.Param and returns e.
 func (e *Error) WithParam(name string) *Error {
 	e.Param = name
+	return e
+}
+
+// WithReason sets e.Reason and returns e.
+func (e *Error) WithReason(reason Reason) *Error {
+	e.Reason = reason
 	return e
 }
 

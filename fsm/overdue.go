@@ -19,7 +19,7 @@ const backlogDetail = "very many holds or contributions of this group have expir
 
 // IsBacklog reports whether err refuses a mutation only until more overdue shares are undone.
 func IsBacklog(err *counter.Error) bool {
-	return err.Code == counter.Overloaded && err.Detail == backlogDetail
+	return err.Reason == counter.ReasonBacklog
 }
 
 // Backlog returns the error that a mutation would get at timeMs because of overdue shares, or nil.
@@ -51,7 +51,7 @@ func (s *state) backlog(m *counter.Mutation, timeMs int64) *counter.Error {
 	if total <= overdueMax || s.repeated(m) != nil { // a repeated mutation undoes nothing
 		return nil
 	}
-	return &counter.Error{Code: counter.Overloaded, Detail: backlogDetail}
+	return &counter.Error{Code: counter.Overloaded, Reason: counter.ReasonBacklog, Detail: backlogDetail}
 }
 
 // countOverdue counts the overdue shares of a group without visiting them. Those of expired counters

@@ -26,7 +26,7 @@ func Restore(backup io.Reader, dir, nodeID string, logStore storage.LogStore) (f
 		if err := machine.Restore(io.NopCloser(backup)); err != nil {
 			return err
 		}
-		err := cluster.BeginCluster(store, machine)
+		err := cluster.BeginCluster(store, machine, nil)
 		contents = machine.Contents()
 		return err
 	})
@@ -88,7 +88,7 @@ func Recover(ctx context.Context, dir string, force bool) (Recovery, error) {
 			return err
 		}
 		last := machine.AppliedIndex()
-		if err := cluster.BeginCluster(replacement, machine); err != nil {
+		if err := cluster.BeginCluster(replacement, machine, &r.Survivor); err != nil {
 			return err
 		}
 		r.Contents, r.History = machine.Contents(), heir.handOver(last)

@@ -83,7 +83,7 @@ func inTermsOfRedis(failure *counter.Error) string {
 	case counter.CounterInUse:
 		return "a value includes open holds or contributions, with which this command would give a wrong number; nothing was changed; increment or decrement the value instead, or wait until its holds have ended; to discard them all, delete the whole key and set it in one MULTI"
 	case counter.StateFull:
-		if strings.HasSuffix(failure.Detail, "--prefix-bytes-max") { // a quota's error suits Redis as it is
+		if failure.Reason == counter.ReasonQuota { // a quota's error suits Redis as it is
 			return failure.Detail
 		}
 		return "the memory of the cluster is full, and the command would create new data; find the largest prefixes with \"tally usage\" and delete keys, or raise --state-bytes-max"

@@ -1,13 +1,13 @@
 package members
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/hashicorp/raft"
 
+	"tally/cluster/internal/lifecycle"
 	"tally/cluster/internal/message"
 	"tally/cluster/internal/raftnode"
 	"tally/cluster/internal/status"
@@ -16,14 +16,10 @@ import (
 	"tally/internal/replication/peer"
 )
 
-// paramPeerAddr is the Error.Param that marks a failure of the leader to reach a new node. The
-// failure may be temporary, so a joining node retries when it sees this value.
-const paramPeerAddr = "peerAddr"
-
 // add makes a node a member. It records the node's incarnation and adds the node as a non-voter.
 // If the request asks for a voter, Serve then calls promote.
 func (m *Membership) add(ctx context.Context, request Request) *counter.Error {
-	if err := cmp.Or(counter.CheckNodeID(request.ID), m.Refuse()); err != nil {
+	if err := counter.CheckNodeID(request.ID); err != nil {
 		return err
 	}
 	server, isMember := m.Raft.Server(request.ID)
@@ -123,7 +119,7 @@ func (m *Membership) checkNewMember(ctx context.Context, request Request) (peer.
 		// the error nor from the response time.
 		<-ctx.Done()
 		m.Logger.Warn("the new node cannot join, because the leader cannot connect to its peer address; check that the new node was started with --join, and check the address, the firewall and the certificates", "node", request.ID, "address", request.PeerAddr, "error", err)
-		return hello, counter.Errorf(counter.InvalidRequest, "no node that could join answers at %s; start it with --join, or find the reason in the log of %s", request.PeerAddr, m.Raft.ID).WithParam(paramPeerAddr)
+		return hello, counter.Errorf(counter.InvalidRequest, "no node that could join answers at %s; start it with --join, or find the reason in the log of %s", request.PeerAddr, m.Raft.ID).WithParam(lifecycle.ParamPeerAddr)
 	}
 	// A non-member can legitimately have this cluster's log: an earlier leader may have added it
 	// and died before the change was committed. In that case its incarnation is already recorded.
@@ -133,13 +129,13 @@ func (m *Membership) checkNewMember(ctx context.Context, request Request) (peer.
 	case errors.As(err, new(*peer.RefusedError)):
 		refusal = counter.Errorf(counter.InvalidRequest, "the node at %s cannot join (%v)", request.PeerAddr, err).WithParam("id")
 	case err != nil:
-		refusal = counter.Errorf(counter.InvalidRequest, "no node that could join answers at %s (%v); start it with --join", request.PeerAddr, err).WithParam(paramPeerAddr)
+		refusal = counter.Errorf(counter.InvalidRequest, "no node that could join answers at %s (%v); start it with --join", request.PeerAddr, err).WithParam(lifecycle.ParamPeerAddr)
 	case hello.NodeID != request.ID:
 		refusal = counter.Errorf(counter.InvalidRequest, "the node at %s is %s, not %s", request.PeerAddr, hello.NodeID, request.ID).WithParam("id")
 	case len(answer.Members) > 0 && !recorded:
 		refusal = counter.Errorf(counter.InvalidRequest, "%s has a log of its own; empty its data directory before it joins", request.ID).WithParam("id")
 	case request.Action == actionPlace && !recorded && !m.Peers.admits(answer.Peers):
-		refusal = counter.Errorf(counter.InvalidRequest, "%s; %s", m.Peers.difference(request.ID, answer.Peers), misfitAdvice).WithParam("id")
+		refusal = counter.Errorf(counter.InvalidRequest, "%s; %s", m.Peers.List.Difference(m.Raft.ID, request.ID, answer.Peers), message.MisfitAdvice).WithParam("id")
 	}
 	return hello, refusal
 }

@@ -1,7 +1,9 @@
 package members
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -11,84 +13,109 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"tally/cluster/internal/lifecycle"
 	"tally/cluster/internal/message"
+	"tally/cluster/internal/olddata"
+	"tally/counter"
 	"tally/fsm"
+	"tally/internal/replication/peer"
 )
 
-// found makes one attempt to found a cluster. All peers must be empty, including those that will
-// not vote. The voters are then the initial members, and Bootstrapper does the rest.
-func (p *Peers) found(ctx context.Context, answers []initialAnswer) (waiting string, err error) {
-	b := Bootstrapper{Membership: p.Membership, Identity: p.Identity, fromBackup: p.Backup != nil}
-	incarnations := map[string]string{}
-	addVoter := func(id, incarnation, address string) {
-		if p.List.Votes(address) {
-			b.InitialCluster = append(b.InitialCluster, message.InitialMember{ID: id, PeerAddr: address})
-			incarnations[id] = incarnation
+// found performs lifecycle.Found. It makes all initial members store the plan, and then writes the first
+// data, which the others receive through normal replication. If the node crashes in between, its next start
+// repeats this with the same cluster ID. See docs/decisions/0002-one-node-bootstraps.md.
+//
+// It returns why it must be tried again, or a permanent failure.
+func (l *Life) found(ctx context.Context, action lifecycle.Action) (waiting, failure error) {
+	plan := message.BootstrapPlan{
+		ClusterID:      cmp.Or(l.Identity.ClusterID(), olddata.NewID()),
+		InitialCluster: message.ListOf(action.Members), Incarnations: action.Incarnations, Level: action.Level,
+	}
+	if l.Backup == nil {
+		if refusal := l.RefuseBootstrap(ctx); refusal != "" {
+			return errors.New(refusal), nil
 		}
 	}
-	addVoter(p.Raft.ID, p.Identity.Incarnation(), p.Exchange.PeerAddr)
-	level := uint8(p.Raft.Machine.HighestLevel())
-	var reasons []string
-	for _, answer := range answers {
-		if reason := p.checkEmpty(answer); reason != "" {
-			reasons = append(reasons, reason)
+	if len(action.Members) == 0 {
+		return nil, nil
+	}
+	begin := func(voters raft.Configuration) error { return l.Raft.Wait(ctx, l.Raft.BootstrapCluster(voters)) }
+	text := "bootstrapped a new, empty cluster; if you expected existing data, stop the node, and check --data-dir and that its disk is mounted"
+	if l.Backup != nil { // read it first, so that a damaged one leaves all nodes empty
+		machine, err := l.readBackup(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("%w: cannot read the backup in --restore-from: %w", olddata.ErrNotAdmitted, err)
 		}
-		addVoter(answer.hello.NodeID, answer.hello.Incarnation, answer.member.PeerAddr)
-		level = min(level, answer.hello.HighestLevel)
+		active, _ := machine.ActiveLevel()
+		plan.Level, text = uint8(active), "bootstrapped a new cluster from the backup in --restore-from"
+		begin = func(voters raft.Configuration) error { return l.installBackup(machine, voters) }
 	}
-	if len(reasons) > 0 {
-		slices.Sort(reasons)
-		return strings.Join(reasons, "; "), nil
+	if err := l.Identity.Confirm(l.Raft.ID, plan); err != nil {
+		return err, nil
 	}
-	// A cluster may have grown beyond this list, and lost the listed volumes. Its other members then
-	// keep calling these addresses, and refuse the empty nodes that answer.
-	if p.Members.Progress.IsRefused() {
-		return "a cluster still has a member at this address; give this node the --peers of that cluster, or stop its nodes to begin a new one", nil
+	if err := l.sendPlan(ctx, plan, action.Members); err != nil {
+		return err, nil
 	}
-	if p.Backup == nil {
-		if refusal := p.refuseEmptyCluster(ctx, answers); refusal != "" {
-			return refusal, nil
+	var voters raft.Configuration
+	for _, member := range action.Members {
+		voters.Servers = append(voters.Servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(member.ID), Address: raft.ServerAddress(member.PeerAddr)})
+	}
+	if err := begin(voters); err != nil {
+		return nil, fmt.Errorf("cannot bootstrap the cluster: %w", err)
+	}
+	l.Logger.Warn(text, "node", l.Raft.ID, "cluster", plan.ClusterID, "members", plan.InitialCluster)
+	return nil, nil
+}
+
+// sendPlan sends the plan to the other initial members. It returns the first failure.
+func (l *Life) sendPlan(ctx context.Context, plan message.BootstrapPlan, members []message.InitialMember) error {
+	for _, member := range members {
+		if member.ID == l.Raft.ID {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(ctx, l.Raft.Deadlines.Exchange())
+		reply, _, err := l.Port.CallAddr(ctx, member.PeerAddr, message.MethodBootstrap, message.ToJSON(plan))
+		cancel()
+		if err == nil {
+			err = message.RefusalIn(reply)
+		}
+		if err != nil {
+			return fmt.Errorf("%s at %s has not confirmed the initial cluster: %w", member.ID, member.PeerAddr, err)
 		}
 	}
-	if writer := writerOf(b.InitialCluster); writer != p.Raft.ID {
-		return fmt.Sprintf("waiting for %s to found the cluster", writer), nil
-	}
-	if time.Since(p.listening) < p.Members.LastSeenMax() {
-		return "listening for members of an existing cluster", nil
-	}
-	for _, answer := range answers {
-		if id := answer.hello.ClusterID; id != "" && id != p.Identity.ClusterID() || answer.info.Term > 0 {
-			return fmt.Sprintf("%s has begun to enter a cluster of which no peer has data; start it with an empty data directory", answer.hello.NodeID), nil
+	return nil
+}
+
+// HandlePlan stores the plan of the bootstrapping node and then confirms it.
+func (l *Life) HandlePlan(call *peer.Call) {
+	l.Raft.Tasks.Start(func() {
+		var refusal *counter.Error
+		if err := l.confirm(call); err != nil {
+			refusal = counter.Errorf(counter.InvalidRequest, "%v", err)
 		}
-	}
-	if p.Backup == nil {
-		return b.create(ctx, incarnations, level, b.writeFirstEntry)
-	}
-	// Read the backup first, so that a damaged one leaves all nodes empty.
-	machine, err := p.readBackup(ctx)
-	if err != nil {
-		return "", fmt.Errorf("cannot read the backup in --restore-from: %w", err)
-	}
-	active, _ := machine.ActiveLevel()
-	return b.create(ctx, incarnations, uint8(active), func(_ context.Context, voters raft.Configuration) error {
-		return p.installBackup(machine, voters)
+		message.ReplyEmpty(call, refusal)
 	})
 }
 
-// checkEmpty returns why a peer's answer does not allow a new cluster, or "".
-func (p *Peers) checkEmpty(answer initialAnswer) string {
-	id, address := answer.hello.NodeID, answer.member.PeerAddr
-	switch list := answer.info.Peers; {
-	case answer.err != nil:
-		return fmt.Sprintf("waiting for the peer at %s (%v)", address, answer.err)
-	case len(answer.info.Members) > 0:
-		return fmt.Sprintf("waiting for a leader in the cluster of %s", id)
-	case p.difference(id, list) != "":
-		return p.difference(id, list) + "; make them equal"
-	case list.Restores != (p.Backup != nil):
-		return fmt.Sprintf("only one of %s and %s has --restore-from; give it to all peers, or to none", id, p.Raft.ID)
+func (l *Life) confirm(call *peer.Call) error {
+	var plan message.BootstrapPlan
+	if err := json.Unmarshal(call.Payload, &plan); err != nil {
+		return err
 	}
-	return ""
+	switch {
+	// A nonzero term means that this node has voted in a cluster, even if its log is empty.
+	case l.Raft.Bootstrapped() || l.Raft.CurrentTerm() > 0:
+		return fmt.Errorf("%s has data", l.Raft.ID)
+	case l.Backup == nil && l.Storage.IsSetAside():
+		return errors.New(lifecycle.AwaitsRestore(l.Raft.ID))
+	case l.Peers != nil && !l.Peers.hasVoters(plan):
+		return fmt.Errorf("%s was started with other --peers or --voters", l.Raft.ID)
+	case l.Peers == nil && !slices.Equal(plan.InitialCluster, message.ListOf(l.Intent.InitialCluster)):
+		return fmt.Errorf("%s was started with another initial cluster", l.Raft.ID)
+	case plan.Incarnations[l.Raft.ID] != l.Identity.Incarnation():
+		return fmt.Errorf("%s was replaced a moment ago", l.Raft.ID)
+	}
+	return l.Identity.Confirm(call.From.NodeID, plan)
 }
 
 // hasVoters reports whether the initial members of a plan are at the addresses of the voters.
@@ -99,19 +126,19 @@ func (p *Peers) hasVoters(plan message.BootstrapPlan) bool {
 	})
 }
 
-func (p *Peers) readBackup(ctx context.Context) (*fsm.Machine, error) {
-	backup, err := p.Backup(ctx)
+func (l *Life) readBackup(ctx context.Context) (*fsm.Machine, error) {
+	backup, err := l.Backup(ctx)
 	if err != nil {
 		return nil, err
 	}
-	machine := fsm.NewMachine(fsm.Config{HighestLevel: p.Raft.Machine.HighestLevel()})
+	machine := fsm.NewMachine(fsm.Config{HighestLevel: l.Raft.Machine.HighestLevel()})
 	return machine, errors.Join(machine.Restore(io.NopCloser(backup)), backup.Close())
 }
 
 // installBackup makes the state of the machine this node's first snapshot. It takes the place of
 // the first log entry: only this node has it, so only this node can win the first election.
-func (p *Peers) installBackup(machine *fsm.Machine, voters raft.Configuration) error {
-	index, term := machine.BeginCluster(p.Identity.ClusterID(), fsm.Member{ID: p.Raft.ID, Incarnation: p.Identity.Incarnation()}, time.Now())
+func (l *Life) installBackup(machine *fsm.Machine, voters raft.Configuration) error {
+	index, term := machine.BeginCluster(l.Identity.ClusterID(), fsm.Member{ID: l.Raft.ID, Incarnation: l.Identity.Incarnation()}, time.Now())
 	// Raft wants the size first. Encoding the state twice needs neither memory nor a file for it.
 	var size byteCounter
 	if err := machine.Backup(&size); err != nil {
@@ -119,13 +146,13 @@ func (p *Peers) installBackup(machine *fsm.Machine, voters raft.Configuration) e
 	}
 	reader, writer := io.Pipe()
 	defer func() { _ = reader.Close() }() // ends the writer if Raft has stopped reading
-	if !p.Raft.Tasks.Start(func() { writer.CloseWithError(machine.Backup(writer)) }) {
+	if !l.Raft.Tasks.Start(func() { writer.CloseWithError(machine.Backup(writer)) }) {
 		return raft.ErrRaftShutdown
 	}
-	return p.Install(&raft.InstallSnapshotRequest{
+	return l.Install(&raft.InstallSnapshotRequest{
 		RPCHeader:       raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
 		SnapshotVersion: raft.SnapshotVersionMax,
-		Term:            max(term, p.Raft.CurrentTerm()),
+		Term:            max(term, l.Raft.CurrentTerm()),
 		LastLogIndex:    index, LastLogTerm: term,
 		Configuration: raft.EncodeConfiguration(voters), ConfigurationIndex: index,
 		Size: int64(size),

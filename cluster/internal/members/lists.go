@@ -1,44 +1,38 @@
 package members
 
 import (
-	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"tally/cluster/internal/message"
-	"tally/internal/replication/peer"
 )
 
 // mismatchLogDelay is how long a mismatch lasts before it is logged. Shorter ones are normal steps
 // of a rolling update.
 const mismatchLogDelay = 30 * time.Second
 
-const (
-	misfitAdvice = "correct --peers, or to join that cluster, first restart one of its members with the new list"
-	splitAdvice  = "correct --peers, or keep the data of one cluster and empty the volumes of the other"
-)
+// Peers compares this member's --peers with those of the others. placement.go has the leader's part, and the
+// package lifecycle decides what a node asks for. See docs/decisions/0015-one-list-of-peers.md.
+type Peers struct {
+	*Membership
+	List    message.PeerList
+	Started time.Time // of this process
 
-// fits reports whether the list of a new node describes the same cluster as the list of a member.
-// Either one list continues the other, or the new one keeps most of the member's addresses. A single
-// common address may be a typo in the list of another cluster.
-func fits(joining, member *message.PeerList) bool {
-	shorter, common := min(len(joining.Addresses), len(member.Addresses)), 0
-	for _, address := range member.Addresses {
-		if slices.Contains(joining.Addresses, address) {
-			common++
-		}
-	}
-	return slices.Equal(joining.Addresses[:shorter], member.Addresses[:shorter]) || common > max(1, len(member.Addresses)/2)
+	// Only Observe uses these.
+	mismatch      string
+	mismatchSince time.Time // zero once the mismatch is logged
+
+	mu        sync.Mutex
+	newcomers map[string]time.Time // by address; see expect
+	answers   map[string]message.NodeInfo
 }
 
 // admits reports whether the list of a new node fits that of a running member.
 func (p *Peers) admits(joining *message.PeerList) bool {
-	return joining != nil && slices.ContainsFunc(p.lists(p.lastAnswers()), func(l *message.PeerList) bool { return l != nil && fits(joining, l) })
+	return joining != nil && slices.ContainsFunc(p.lists(p.lastAnswers()), func(l *message.PeerList) bool { return l != nil && joining.Fits(l) })
 }
 
 // lists returns the lists of this node and of the answers. A node without --peers has nil.
@@ -48,28 +42,6 @@ func (p *Peers) lists(answers map[string]message.NodeInfo) []*message.PeerList {
 		lists = append(lists, answer.Peers)
 	}
 	return lists
-}
-
-// unknownVoters returns the voters of a list at whose addresses the cluster has no member. Such a
-// list may have a typo, so it takes no vote away.
-func (p *Peers) unknownVoters(list *message.PeerList) []string {
-	return slices.DeleteFunc(slices.Clone(list.Addresses), func(address string) bool {
-		_, found := p.memberAt(address)
-		return found || !list.Votes(address)
-	})
-}
-
-// difference names the setting in which another node differs from this one, or returns "".
-func (p *Peers) difference(id string, list *message.PeerList) string {
-	switch {
-	case list == nil:
-		return id + " runs without --peers"
-	case !slices.Equal(list.Addresses, p.List.Addresses):
-		return fmt.Sprintf("%s has --peers %s, but %s has %s", id, strings.Join(list.Addresses, ","), p.Raft.ID, strings.Join(p.List.Addresses, ","))
-	case list.Voters != p.List.Voters:
-		return fmt.Sprintf("%s has --voters %d, but %s has %d", id, list.Voters, p.Raft.ID, p.List.Voters)
-	}
-	return ""
 }
 
 // Mismatch describes how this member's list differs from the members, or from their lists. It
@@ -90,7 +62,7 @@ func (p *Peers) Mismatch() string {
 	}
 	answers := p.lastAnswers()
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
-		if difference := p.difference(id, answers[id].Peers); difference != "" {
+		if difference := p.List.Difference(p.Raft.ID, id, answers[id].Peers); difference != "" {
 			return difference + "; make them equal"
 		}
 	}
@@ -114,36 +86,4 @@ func (p *Peers) lastAnswers() map[string]message.NodeInfo {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.answers
-}
-
-// checkUnknownVoters asks the listed voters that are no members for their cluster. If one belongs
-// to another cluster, this node is ready only if most listed voters are members. Otherwise two clusters
-// with one list could both be ready. A node that stops answering keeps its last answer.
-func (p *Peers) checkUnknownVoters(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, p.Raft.Deadlines.Exchange())
-	defer cancel()
-	addresses := p.unknownVoters(&p.List)
-	if p.awaitsOldCluster.Load() || p.HasReplacedOtherCluster() {
-		addresses = nil // awaitOldCluster looks for the old nodes, and those that return must not stop this one
-	}
-	hellos := make([]peer.Hello, len(addresses))
-	var asked sync.WaitGroup
-	for i, address := range addresses {
-		asked.Go(func() { hellos[i], _ = p.Port.Identify(ctx, address) })
-	}
-	asked.Wait()
-	own := p.Identity.ClusterID()
-	var foreign []string
-	for i, address := range addresses {
-		answered := hellos[i].PeerAddr == address
-		if answered && cmp.Or(hellos[i].ClusterID, own) != own || !answered && slices.Contains(p.foreign, address) {
-			foreign = append(foreign, address)
-		}
-	}
-	problem := ""
-	if own != "" && len(foreign) > 0 && 2*len(addresses) >= p.List.Voters {
-		problem = fmt.Sprintf("another cluster than that of %s runs at %s; %s", p.Raft.ID, strings.Join(foreign, " and "), splitAdvice)
-	}
-	p.foreign = foreign
-	p.otherCluster.Store(&problem)
 }

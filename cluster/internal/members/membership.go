@@ -4,7 +4,6 @@ package members
 import (
 	"context"
 	"encoding/json"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -53,18 +52,10 @@ type Proposer interface {
 
 // Config configures a membership.
 type Config struct {
-	// RefuseBootstrap returns why empty nodes must not begin an empty cluster, or "".
-	RefuseBootstrap func(context.Context) string
-	// IsSetAside reports whether "tally set-aside" has left its mark in the data directory.
-	IsSetAside func() bool
-	// RefusalChanged is called when the result of Membership.Refusal may have changed.
-	RefusalChanged func()
-
 	RequestTimeout time.Duration
 
 	Logger     hclog.Logger
 	Raft       *raftnode.Node
-	Stable     raft.StableStore
 	Port       *peer.Port
 	Exchange   *status.Exchange
 	Members    *status.Members
@@ -83,12 +74,6 @@ type Membership struct {
 	Peers   *Peers        // nil without --peers
 	serving chan struct{} // semaphore of capacity 1; see exclusively
 
-	awaitsOldCluster atomic.Bool     // see awaitOldCluster
-	oldNodes         oldNodes        // only awaitOldCluster reads it
-	hasReplaced      atomic.Bool     // see HasReplacedOtherCluster
-	restoredAlone    atomic.Bool     // see restoredAloneKey
-	firstLook        <-chan struct{} // see AwaitFirstLook
-
 	// Only handOverIfDue uses probations.
 	probations probations
 
@@ -106,9 +91,23 @@ func New(config Config) *Membership {
 
 // Lead does the leader's periodic work with the view of the last round. It may wait for the log.
 func (m *Membership) Lead(ctx context.Context, view status.View) {
+	if m.Refuse() != nil {
+		return
+	}
 	m.recordAddresses(ctx, view.Answers)
+	if m.Peers != nil {
+		m.Peers.shrink(ctx)
+	}
 	m.handOverIfDue(ctx, view)
 	m.raiseLevelIfDue(ctx)
+}
+
+// Refuse returns a definite error while the node's state allows neither clients nor changes of the members.
+func (m *Membership) Refuse() *counter.Error {
+	if state := m.Members.Life.Load(); state.Refuses() {
+		return counter.Errorf(counter.NoLeader, "%s", state.Detail)
+	}
+	return nil
 }
 
 // Route serves the request if this node leads. Otherwise it sends the request to the leader, once.
@@ -159,6 +158,9 @@ func (m *Membership) exclusively(ctx context.Context, change func() *counter.Err
 		defer func() { <-m.serving }()
 	case <-ctx.Done():
 		return counter.Errorf(counter.Overloaded, "another membership change is in progress; try again later")
+	}
+	if refusal := m.Refuse(); refusal != nil {
+		return refusal
 	}
 	if !m.Raft.Ready() {
 		return counter.Errorf(counter.NotLeader, "%s is not ready to lead", m.Raft.ID)

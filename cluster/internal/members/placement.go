@@ -17,7 +17,7 @@ import (
 // it. A rolling update should have brought the longer list to one of the other nodes by then.
 const newcomerTime = time.Hour
 
-// place is the leader's part of askForPlace. If the request asks for a voter, Serve then calls
+// place is the leader's answer to a node with --peers that asks for its place. If the request asks for a voter, Serve then calls
 // promote.
 func (p *Peers) place(ctx context.Context, request Request) *counter.Error {
 	if server, isMember := p.Raft.Server(request.ID); isMember {
@@ -83,7 +83,7 @@ func (p *Peers) Describe() *message.PeerList {
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.newcomers, func(_ string, since time.Time) bool { return time.Since(since) > newcomerTime })
 	list := p.List
-	list.Settled, list.Restores = p.settled.Load(), p.Backup != nil
+	list.Settled = p.Members.Life.Load().Settled
 	list.Newcomers = slices.Sorted(maps.Keys(p.newcomers))
 	return &list
 }
@@ -156,7 +156,7 @@ func (p *Peers) surplus(answers map[string]message.NodeInfo) (raft.Server, bool)
 // restart of a rolling update does not cost the majority.
 func (p *Peers) demotes(lists []*message.PeerList, address string) bool {
 	against := slices.DeleteFunc(slices.Clone(lists), func(l *message.PeerList) bool {
-		return l == nil || l.Votes(address) || len(p.unknownVoters(l)) > 0
+		return l == nil || l.Votes(address) || len(l.UnknownVoters(p.Raft.Servers())) > 0
 	})
 	return len(against) > 1 || len(against) == 1 && !against[0].Settled
 }

@@ -65,7 +65,7 @@ func (m *Membership) commitEarlierEntries(ctx context.Context) *counter.Error {
 // every node finds them after its next start. Only the leader does this, and only for
 // itself and for members that have just answered.
 func (m *Membership) recordAddresses(ctx context.Context, answers map[string]message.NodeInfo) {
-	if !m.Raft.Ready() || m.awaitsOldCluster.Load() { // see isNewlyRestored
+	if !m.Raft.Ready() {
 		return
 	}
 	for _, server := range m.Raft.Servers() {

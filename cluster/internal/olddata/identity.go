@@ -236,7 +236,7 @@ func (i *Identity) Admit(hello peer.Hello) error {
 	case !known:
 		return nil
 	case member.Removed:
-		return fmt.Errorf("%s was removed from the cluster; start the node with an empty data directory and join it under a new ID", hello.NodeID)
+		return fmt.Errorf("%s %w; start the node with an empty data directory and join it under a new ID", hello.NodeID, peer.ErrRemoved)
 	case hello.Incarnation == member.Incarnation:
 		return nil
 	}

@@ -50,7 +50,7 @@ var errExcluded = errors.New("the cluster continues without this node")
 // node that is removed or hung, or that refuses clients after a restore, it fails at once, so that
 // the client has time left for another node.
 func (l *Leadership) Wait(ctx context.Context, change <-chan struct{}) error {
-	if l.members.Exclusion() != "" || l.members.TwoClusters.Load() != nil {
+	if l.members.Exclusion() != "" || l.members.Life.Load().Refusal() != "" {
 		return errExcluded
 	}
 	var retry <-chan time.Time // without a leader, only a change can help
@@ -85,12 +85,12 @@ func (l *Leadership) NoLeader(last *counter.Error) *counter.Error {
 	if refusal := l.hang.Refusal(); refusal != nil {
 		return refusal
 	}
-	detail := l.members.MissingQuorum()
+	_, detail := l.members.MissingQuorum()
 	if detail == "" {
 		detail = last.Detail
 	}
 	refusal := &counter.Error{Code: counter.NoLeader, Detail: detail, RetryAfter: time.Second}
-	if l.members.TwoClusters.Load() == nil { // otherwise the leader refuses clients too
+	if !l.members.Life.Load().Refuses() { // otherwise the leader refuses clients too
 		refusal.Leader = l.Leader()
 	}
 	return refusal

@@ -62,4 +62,6 @@ func (m *Members) linked(ids []string) (linked []string) {
 	return linked
 }
 
-func (m *Members) isFresh(contact time.Time) bool { return time.Since(contact) < m.LastSeenMax() }
+func (m *Members) isFresh(contact time.Time) bool {
+	return time.Since(contact) < m.raft.Deadlines.LastSeen()
+}

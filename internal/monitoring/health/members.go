@@ -44,14 +44,11 @@ func (j *judge) clusters() {
 	}
 }
 
-// TooOld is part of the reason why a node is not ready if it refuses another node's version, or is
-// refused for its own.
-const TooOld = "runs a version of Tally that is too old to work with"
-
-// tooOld returns such a reason, or "". It says what to do, and explains why members do not answer.
+// tooOld returns the reason of a node that refuses the version of another, or "". It says what to do, and
+// explains why members do not answer.
 func (j *judge) tooOld() string {
 	for _, view := range slices.Concat([]View{{Cluster: j.Cluster}}, j.Views) {
-		if strings.Contains(view.Cluster.NotReady, TooOld) {
+		if view.Cluster.Reason == counter.ReasonTooOld {
 			return view.Cluster.NotReady
 		}
 	}

@@ -59,6 +59,10 @@ func (s Set) Stale() time.Duration { return s.Scale(200 * time.Millisecond) }
 // Exchange bounds a small request, such as for a node's status, including a new connection.
 func (s Set) Exchange() time.Duration { return s.Scale(800 * time.Millisecond) }
 
+// LastSeen is how long a node counts as reachable after its last message. It allows for one missed exchange
+// of status. Nodes exchange it once a second, and a round lasts until its deadline if a member is down.
+func (s Set) LastSeen() time.Duration { return 2*max(time.Second, s.Exchange()) + s.Exchange() }
+
 // Status is how long a client's request for the status waits for the members. It stops growing,
 // because clients and probes have their own timeouts, and need an answer while a member is down.
 func (s Set) Status() time.Duration { return min(s.Scale(500*time.Millisecond), 750*time.Millisecond) }

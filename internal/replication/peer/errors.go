@@ -28,6 +28,10 @@ var (
 	// refuse such a node. The node then receives a distinct handshake message, because it must
 	// never start with this data again.
 	ErrOutdated = errors.New("its data is outdated")
+
+	// ErrRemoved means that a node is no longer a member, and never will be again. Config.Admit wraps it
+	// to refuse such a node.
+	ErrRemoved = errors.New("was removed from the cluster")
 )
 
 // Definite reports whether a failed call certainly had no effect on the other node: no
@@ -48,6 +52,8 @@ type RefusedError struct {
 	// Outdated is true if the other node knows that this node's data is an older copy. It is set
 	// only if the other node belongs to the same cluster and passes this node's admission checks.
 	Outdated bool
+	// Removed is true if the other node refuses this one with ErrRemoved.
+	Removed bool
 }
 
 // Error returns which node refuses, and why.

@@ -130,7 +130,7 @@ func (h *handshake) await(wanted messageType, nodeID string) (message, error) {
 	switch {
 	case err != nil || m.typ == wanted:
 		return m, err
-	case m.typ == typeRefused:
+	case m.typ == typeRefused || m.typ == typeRemoved:
 		return m, refusedBy(nodeID, m)
 	case m.typ == typeOutdated:
 		return m, h.outdatedBy(m)
@@ -190,6 +190,9 @@ func (h *handshake) check(remote Hello) error {
 	switch {
 	case errors.Is(err, ErrOutdated):
 		return h.refuseOutdated(remote.NodeID, err.Error())
+	case errors.Is(err, ErrRemoved) && remote.Protocol >= protocolRemoved:
+		_ = h.send(typeRemoved, encodeReason(err.Error())) // the connection is about to be closed anyway
+		return &handshakeError{refusedAdmit, &RefusedError{NodeID: remote.NodeID, Reason: err.Error()}}
 	case err != nil:
 		return h.refuse(refusedAdmit, remote.NodeID, err.Error())
 	}
@@ -277,7 +280,7 @@ func refusedBy(nodeID string, m message) error {
 	if err != nil {
 		return &handshakeError{refusedGarbage, err}
 	}
-	return &handshakeError{refusedByRemote, &RefusedError{NodeID: nodeID, ByRemote: true, Reason: reason}}
+	return &handshakeError{refusedByRemote, &RefusedError{NodeID: nodeID, ByRemote: true, Reason: reason, Removed: m.typ == typeRemoved}}
 }
 
 func outOfOrder(m message) error {

@@ -24,19 +24,32 @@ type Hello struct {
 	Claim        Claim  // set only by IdentifyWith, and in the answer to an Identify from another cluster
 }
 
-// Claim is what a node that serves a restored cluster tells a node of another cluster, which decides
-// from it whether its own cluster was replaced. A node that asks in order to decide that sends only its Index.
-// The zero value claims nothing.
+// Claim is what a node tells a node of another cluster, which decides from it whether its own cluster was
+// replaced. Without Evidence, it claims nothing.
 type Claim struct {
-	Index  uint64 // of the last log entry
-	Source uint32 // the tag of the oldest epoch in the state
-	Listed bool   // the node's settings have the address of the node that asks
+	Index    uint64 // of the last log entry
+	Target   uint32 // the tag of the cluster that the sender's has replaced
+	Evidence Evidence
 }
+
+// Evidence says how sure a restored cluster is that it was meant to replace another one.
+type Evidence uint8
+
+const (
+	EvidenceNamed  Evidence = 1 // its settings named a node of that cluster
+	EvidenceProven Evidence = 2 // one of its members had data of that cluster
+)
 
 const claimBytes = 8 + 4 + 1
 
-// Protocol is the Hello.Protocol of this build. Releases before 0.17.0 send none.
-const Protocol = 1
+const (
+	// Protocol is the Hello.Protocol of this build.
+	Protocol = 2
+	// ProtocolMin is the lowest one that this build works with. Releases before 0.17.0 send none.
+	ProtocolMin = 1
+	// protocolRemoved is the first one that knows typeRemoved.
+	protocolRemoved = 2
+)
 
 // Progress describes how recent a node's data is. It never goes backwards, even after a crash or
 // power loss.
@@ -61,6 +74,7 @@ type Progress struct {
 //	type 5 outdated:          refused, because the other node's data is an older copy:
 //	                          the reason as a string, and the hello of the node that
 //	                          refuses
+//	type 6 removed:           refused, because the other node was removed: the reason
 //	kind 2 calls:             frames follow (frame.go)
 //	kind 4 identify:          nothing follows the second message
 //	any other kind:           the bytes of a stream follow (stream.go)
@@ -74,8 +88,8 @@ type Progress struct {
 // A byte with the protocol follows, and then a claim, unless they are zero:
 //
 //	+----------+-------+--------+--------------+
-//	| protocol | index | source | listed       |
-//	| byte     | u64   | u32    | byte, 0 or 1 |
+//	| protocol | index | target | evidence     |
+//	| byte     | u64   | u32    | byte, 0 to 2 |
 //	+----------+-------+--------+--------------+
 //
 // Numbers are big endian. The CRC covers everything before it. These layouts are the same at
@@ -99,6 +113,7 @@ const (
 	typeRefused   messageType = 3
 	typeConfirmed messageType = 4
 	typeOutdated  messageType = 5
+	typeRemoved   messageType = 6
 )
 
 // errGarbage means that the other side does not speak this protocol. The connection is
@@ -176,11 +191,7 @@ func (h Hello) appendTo(dst []byte) []byte {
 }
 
 func (c Claim) appendTo(dst []byte) []byte {
-	dst = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(dst, c.Index), c.Source)
-	if c.Listed {
-		return append(dst, 1)
-	}
-	return append(dst, 0)
+	return append(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(dst, c.Index), c.Target), byte(c.Evidence))
 }
 
 func decodeHello(body []byte) (Hello, error) {
@@ -197,7 +208,7 @@ func decodeHello(body []byte) (Hello, error) {
 		h.Protocol = r.Byte()
 	}
 	if r.Remaining() >= claimBytes {
-		h.Claim = Claim{Index: r.Uint64(), Source: r.Uint32(), Listed: r.Byte() == 1}
+		h.Claim = Claim{Index: r.Uint64(), Target: r.Uint32(), Evidence: Evidence(r.Byte())}
 	}
 	return h, nil
 }

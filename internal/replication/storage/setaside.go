@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"syscall"
 	"time"
@@ -88,6 +89,28 @@ func CheckSetAside(dir string) (err error) {
 // IsSetAside reports whether SetAside has been used on the data directory, and "old" has not been
 // removed since. It reads the disk.
 func (s *Store) IsSetAside() bool { return s.backing.IsSetAside != nil && s.backing.IsSetAside() }
+
+// FormerClusters returns the first 8 characters of the ID of each cluster whose data SetAside has moved in
+// this data directory. It reads the disk.
+func (s *Store) FormerClusters() []string {
+	if s.backing.FormerClusters == nil {
+		return nil
+	}
+	return s.backing.FormerClusters()
+}
+
+// clusterInName finds what clusterSuffix has put into the name of a folder.
+var clusterInName = regexp.MustCompile(`-cluster-([0-9a-f]{8})\b`)
+
+func formerClusters(dir string) (clusters []string) {
+	folders, _ := os.ReadDir(filepath.Join(dir, setAsideDir)) // most directories have none
+	for _, folder := range folders {
+		if match := clusterInName.FindStringSubmatch(folder.Name()); match != nil {
+			clusters = append(clusters, match[1])
+		}
+	}
+	return clusters
+}
 
 // isSetAside is also true if the disk fails, because waiting is safer than an empty cluster. SetAside
 // leaves its mark readable, so an "old" that cannot be searched was made by hand.

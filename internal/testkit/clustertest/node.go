@@ -1,8 +1,10 @@
 package clustertest
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 	"time"
 
@@ -180,6 +182,7 @@ func (n *Node) SetAside() *memdisk.Disk {
 	old := n.Disk()
 	n.Wipe()
 	n.Disk().SetAside.Store(true)
+	n.Disk().FormerClusters = old.SetAsideClusters()
 	return old
 }
 
@@ -218,12 +221,32 @@ func (n *Node) Recover() cluster.Survivor {
 	from, to := open(old), open(disk)
 	machine := fsm.NewMachine(fsm.Config{})
 	survivor, err := cluster.ReadSurvivor(from, machine)
-	if err = errors.Join(err, cluster.BeginCluster(to, machine), from.Close(), to.Close()); err != nil {
+	if err = errors.Join(err, cluster.BeginCluster(to, machine, &survivor), from.Close(), to.Close()); err != nil {
 		t.Fatalf("cannot recover %s: %v", n.ID, err)
 	}
 	disk.Kill()
+	disk.FormerClusters = old.FormerClusters
 	n.PutBack(disk)
 	return survivor
+}
+
+// Restore crashes the node and gives it the data of a backup, like "tally restore". Unless its data was set
+// aside before, the node is a new machine.
+func (n *Node) Restore(backup []byte) {
+	t := n.cluster.t
+	t.Helper()
+	n.Crash()
+	disk, machine := n.cluster.options.newDisk(), fsm.NewMachine(fsm.Config{})
+	disk.FormerClusters = n.Disk().FormerClusters
+	store, err := storage.Assemble(disk.Open(), storage.Config{NodeID: n.ID, HighestLevel: uint8(fsm.HighestLevel), Fatal: func(err error) { t.Error(err) }})
+	if err == nil {
+		err = errors.Join(machine.Restore(io.NopCloser(bytes.NewReader(backup))), cluster.BeginCluster(store, machine, nil), store.Close())
+	}
+	if err != nil {
+		t.Fatalf("cannot restore %s: %v", n.ID, err)
+	}
+	disk.Kill()
+	n.PutBack(disk)
 }
 
 // Move changes the peer port from the next start on.

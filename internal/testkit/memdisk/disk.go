@@ -26,6 +26,8 @@ type Disk struct {
 
 	// SetAside imitates the mark that storage.SetAside leaves.
 	SetAside atomic.Bool
+	// FormerClusters imitates the folders of storage.SetAside. Set it only while no process has the disk open.
+	FormerClusters []string
 
 	syncTime      time.Duration
 	stallEnd      time.Time
@@ -73,6 +75,17 @@ func (d *Disk) Copy() *Disk {
 		c.image = image{d.image.log.clone(), d.image.stable.clone(), d.image.identity.clone(), d.image.snapshots.clone(), d.image.history.clone()}
 	}
 	return c
+}
+
+// SetAsideClusters returns the FormerClusters of a directory from which this disk's data was set aside. No
+// process may have the disk open.
+func (d *Disk) SetAsideClusters() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if saved := d.image.identity.saved; saved != nil && saved.ClusterID != "" {
+		return append([]string{saved.ClusterID[:8]}, d.FormerClusters...)
+	}
+	return d.FormerClusters
 }
 
 // Crash is a power loss: writes that were not synced are lost. Crash unblocks the current process's

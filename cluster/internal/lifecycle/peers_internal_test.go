@@ -1,4 +1,4 @@
-package members
+package lifecycle
 
 import (
 	"strings"
@@ -19,11 +19,11 @@ func TestRecoveryAdviceComparesTermsFirst(t *testing.T) {
 		{3, 50, "on n1,"},               // all nodes name the same one
 		{0, 40, "n1:9101 with --peers"}, // without the flag, a node reports no term
 	} {
-		other := initialAnswer{
-			member: message.InitialMember{PeerAddr: "n1:9101"},
-			info:   message.NodeInfo{ID: "n1", Members: []string{"n1", "n2"}, LastTerm: tt.term, LastIndex: tt.index},
+		other := Answer{
+			Address: "n1:9101",
+			Info:    message.NodeInfo{ID: "n1", Members: []string{"n1", "n2"}, LastTerm: tt.term, LastIndex: tt.index},
 		}
-		if got := recoveryAdvice(self, []initialAnswer{other}); !strings.Contains(got, tt.want) {
+		if got := recoveryAdvice(self, []Answer{other}); !strings.Contains(got, tt.want) {
 			t.Errorf("with n1 at term %d and entry %d: %q lacks %q", tt.term, tt.index, got, tt.want)
 		}
 	}
