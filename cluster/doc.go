@@ -8,6 +8,7 @@
 //	members     bootstrap, join, add, remove, transfer of leadership, cluster level
 //	compaction  what shortens the log, which snapshot is sent, and what a full disk refuses
 //	status      the exchange with the other members, their addresses, and waiting for a leader
+//	lifecycle   whether a node forms a cluster, joins one, waits, serves or stops serving
 //	olddata     which nodes are refused, because their data is lost, old or copied
 //	transactions  runs programs on the leader, and proposes their effects
 //	writes      batches, retries in flight, forwarding, and the only call of raft.Apply
@@ -27,7 +28,7 @@
 //	watchLeadership       opens each term in which this node leads
 //	exchangePeriodically  asks the other members for their status, and publishes a status.View
 //	saveRecords           after each view, saves the identities and the progress of the members
-//	Membership.Lead       after each view, records addresses, hands over, and raises the level
+//	Membership.Lead       after each view, records addresses, shrinks, hands over, and raises the level
 //	watchForHangs         sends the callers away while only this node's disk hangs
 //	DiskSpace.Watch       refuses mutations before the disk is full
 //	BoundLogSize          takes a snapshot when the log has grown by many bytes, or is corrupt
@@ -35,10 +36,7 @@
 //	expire                removes expired counters and undoes expired holds while this node leads
 //	buildRankings         builds the entries of rankings in small steps
 //	checkReads            checks once a second whether the node can serve linearizable reads
-//	Joiner.Run            until the node has joined, or --join names its own cluster
-//	Bootstrapper.Run      until the node has a Raft configuration, or a vote in a restored cluster
-//	Peers.Run             in place of these two with --peers: founds, joins and shrinks the cluster
-//	WatchOtherClusters    waits for the old cluster to stop after a restore, then looks for a newer one
+//	Life.Run              probes other nodes, and saves, publishes and performs what lifecycle decides
 //
 // The package never calls raft.Barrier, raft.VerifyLeader or raft.Restore. The log entries of
 // raft.Barrier and raft.Restore do not reach the state machine, so waiting for their index would

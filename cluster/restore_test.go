@@ -154,13 +154,16 @@ func TestRestoredNodeWaitsForTheOldCluster(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		d.Heal()
 		old[0].SetAside()
+		old[0].Start()
 		time.Sleep(noticed)
 		d.wantNoWrite(restored, "stop the old nodes ("+old[1].ID+" at ")
 
 		old[1].SetAside()
+		time.Sleep(noticed)
+		d.wantNoWrite(restored, "and start them again")
+		old[1].Start()
 		waitReady(d.t, d.Cluster, restored)
 		mustIncrease(d.t, restored, 1)
-		d.start(old...)
 		d.wantWhole(8, nodes...)
 	})
 }
@@ -176,7 +179,8 @@ func TestEmptyNodeDoesNotEndTheWaitForTheOldCluster(t *testing.T) {
 		time.Sleep(noticed)
 		d.wantNoWrite(nodes[0], "stop the old nodes ("+nodes[2].ID+" at ")
 		nodes[2].SetAside()
-		d.wantWhole(7, nodes[:2]...)
+		nodes[2].Start()
+		d.wantWhole(7, nodes...)
 	}, "initial-cluster", "peers")
 }
 
@@ -197,8 +201,9 @@ func TestJoinDoesNotEndTheWaitBesideOneOldNode(t *testing.T) {
 		d.wantNoWrite(n1, "stop the old nodes (n2 at ")
 		mustIncrease(d.t, n2, 1)
 
-		n2.Crash()
-		d.wantWhole(7, n1, n3)
+		n2.SetAside()
+		n2.Start()
+		d.wantWhole(7, n1, n2, n3)
 	}, "initial-cluster", "join")
 }
 

@@ -242,6 +242,10 @@ func TestOldNodesThatCallCountAsRunning(t *testing.T) {
 
 				old[0].Crash()
 				old[1].Crash()
+				time.Sleep(noticed)
+				d.wantNoWrite(restored, "repeat the restore or recovery")
+				restored.Recover()
+				restored.Start()
 				d.wantWhole(7, restored)
 				d.start(old...)
 				d.wantNoData(old[0], replaced)

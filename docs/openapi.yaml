@@ -2939,6 +2939,14 @@ components:
         notReady:
           description: Why the node that sent this response is not ready for clients, and what it waits for.
           type: string
+        reason:
+          description: >-
+            A code for `notReady`, if its cause has one. Later releases may add codes. These are `no_place`
+            (the node is still joining), `checking` (it looks for other clusters), `old_cluster` (it was restored,
+            and waits for old nodes), `replaced`, `wrong_cluster` (it is alone, and its settings name another
+            cluster), `settings` (they do not describe its cluster), `removed` and `too_old` (it cannot work
+            with another member's version).
+          type: string
         restore:
           description: >-
             Set while that node serves no clients because of a restore. It was restored and is `waiting`

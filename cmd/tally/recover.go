@@ -112,7 +112,7 @@ If the data is corrupt, the command says what it can keep and what it would drop
 
 ` + nextSteps + `
 
-Make sure that the lost nodes stay stopped. They cannot enter the new cluster, but a majority of them would accept writes beside it.`,
+Make sure that the lost nodes stay stopped. A majority of them would accept writes for as long as it cannot reach the new cluster.`,
 		Example: `  tally recover --config /etc/tally/tally.yaml
   tally recover --data-dir /var/lib/tally`,
 		Args: arguments(0, 0, "--data-dir DIR"),

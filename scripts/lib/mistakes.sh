@@ -5,7 +5,7 @@
 
 # The forgotten nodes keep running, and two of them are still a quorum.
 skip_set_aside() { # numbers of the forgotten machines
-  local n restore
+  local n restore starts=()
   take_backup
   set_aside 1
   [ $# -eq 2 ] || set_aside 2
@@ -22,8 +22,13 @@ skip_set_aside() { # numbers of the forgotten machines
   [ $# -eq 1 ] || counting_continues
 
   set_aside "$@"
-  wait "$restore" || fail "step 2 did not succeed after the old nodes had stopped"
-  start_others 2 3
+  refuses_writes 1 'and start them again'
+  for n in 2 3; do
+    paste_and_leave "$n" "${step3[@]}"
+    starts+=($!)
+  done
+  for n in "$restore" "${starts[@]}"; do wait "$n" || fail "a step did not succeed after the old nodes had come back"; done
+  become_admin
 }
 
 # The forgotten nodes are down, so the restored node cannot see them.
@@ -62,7 +67,7 @@ old_majority_returns() {
     refuses_writes "$n" 'has replaced its cluster'
   done
   shell 1 '! tally check'
-  printed '^TALLY CRITICAL - .*has replaced its cluster.*next: to keep the new cluster'
+  printed '^TALLY CRITICAL - .*has replaced its cluster.*next: if that was a mistake, stop n1'
   counting_continues
   set_aside 2 3
   start_others 2 3
