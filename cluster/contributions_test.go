@@ -1,17 +1,12 @@
 package cluster_test
 
 import (
-	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"testing"
 
-	"tally/cluster"
 	"tally/counter"
-	"tally/fsm"
 	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/server"
@@ -86,11 +81,7 @@ func TestRanksSurviveSnapshotsAndBackups(t *testing.T) {
 			n.Crash()
 		}
 		away.Wipe()
-		machine, store := fsm.NewMachine(fsm.Config{}), openStopped(t, away)
-		if err := errors.Join(machine.Restore(io.NopCloser(bytes.NewReader(backup.Body))), cluster.BeginCluster(store, machine, nil), store.Close()); err != nil {
-			t.Fatal(err)
-		}
-		away.Disk().Kill()
+		away.Restore(backup.Body)
 		away.Configure(func(config *server.Config) { config.InitialCluster = nil })
 		away.Start()
 		if got := ranksOn(t, c, away); got != want {

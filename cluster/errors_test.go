@@ -240,16 +240,6 @@ func forward(t *testing.T, from, to *clustertest.Node, command []byte) *counter.
 	return refusal
 }
 
-// wantCount checks the final counter on all nodes.
-func wantCount(t *testing.T, c *clustertest.Cluster, least, most int64) {
-	t.Helper()
-	for _, n := range c.Running() {
-		if reply := n.Read(group); !reply.OK() || reply.Counters[key] < least || reply.Counters[key] > most {
-			t.Errorf("%s reads %v, want %d to %d", n.ID, reply, least, most)
-		}
-	}
-}
-
 // tally sends increases at the same time and counts their outcomes.
 type tally struct {
 	t       *testing.T

@@ -12,10 +12,7 @@ import (
 	"tally/server"
 )
 
-var (
-	errIO      error = syscall.EIO
-	errNoSpace error = syscall.ENOSPC
-)
+var errIO error = syscall.EIO
 
 // A leader whose disk fails ends itself, and the others elect another.
 func TestLeaderWithoutADiskEndsItself(t *testing.T) {

@@ -117,19 +117,6 @@ func TestRetryCountsOnce(t *testing.T) {
 	}
 }
 
-func startAll(c *clustertest.Cluster) {
-	for _, n := range c.Nodes() {
-		n.Start()
-	}
-	c.WaitLeader()
-}
-
-func powerOff(c *clustertest.Cluster) {
-	for _, n := range c.Nodes() {
-		n.Crash()
-	}
-}
-
 func powerLoss(_ *testing.T, c *clustertest.Cluster) {
 	powerOff(c)
 	startAll(c)

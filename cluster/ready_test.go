@@ -1,7 +1,6 @@
 package cluster_test
 
 import (
-	"net/http"
 	"testing"
 	"time"
 
@@ -12,16 +11,6 @@ import (
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
 )
-
-// wantReady checks what load balancers see.
-func wantReady(t *testing.T, n *clustertest.Node, reads, writes bool) {
-	t.Helper()
-	for path, want := range map[string]bool{"/readyz": reads, "/readyz/writes": writes} {
-		if reply := n.Do(http.MethodGet, path, ""); (reply.Status == http.StatusOK) != want {
-			t.Errorf("%s of %s replies %d, want it to be ready: %v\n%s", path, n.ID, reply.Status, want, reply.Body)
-		}
-	}
-}
 
 // slowMachine applies nothing while the gate is full.
 type slowMachine struct {

@@ -21,11 +21,6 @@ func slowDisk(n *clustertest.Node) {
 	n.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: 5 * time.Millisecond})
 }
 
-func isMember(n *clustertest.Node, id string) bool {
-	_, ok := n.Member(id)
-	return ok
-}
-
 // A new leader records the members that are in its identity file. The removal of one of
 // them may be in the part of the log that it has not applied yet.
 func TestRemovalOutlastsARestartOfAllNodes(t *testing.T) {

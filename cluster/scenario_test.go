@@ -1,20 +1,29 @@
 package cluster_test
 
-import (
-	"testing"
+import "tally/internal/testkit/clustertest/scenario"
 
-	"tally/internal/testkit/clustertest"
-)
-
-// The counter that most scenarios use.
 const (
-	group = "live:1"
-	key   = "likes"
+	group   = scenario.Group
+	key     = scenario.Key
+	noticed = scenario.Noticed
 )
 
-func mustIncrease(t *testing.T, n *clustertest.Node, by int64) {
-	t.Helper()
-	if reply := n.Increase(group, key, by); !reply.OK() {
-		t.Fatalf("increase on %s: %v", n.ID, reply)
-	}
-}
+var (
+	errNoSpace       = scenario.ErrNoSpace
+	hangs            = scenario.Hangs
+	isMember         = scenario.IsMember
+	joinThrough      = scenario.JoinThrough
+	joining          = scenario.Joining
+	mustIncrease     = scenario.MustIncrease
+	powerOff         = scenario.PowerOff
+	skipLibraryRace  = scenario.SkipLibraryRace
+	startAll         = scenario.StartAll
+	waitReady        = scenario.WaitReady
+	waitSnapshot     = scenario.WaitSnapshot
+	waitVoter        = scenario.WaitVoter
+	wantCount        = scenario.WantCount
+	wantReady        = scenario.WantReady
+	wantRefusal      = scenario.WantRefusal
+	withSmallLog     = scenario.WithSmallLog
+	withSnapshotsNow = scenario.WithSnapshotsNow
+)

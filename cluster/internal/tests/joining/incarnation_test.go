@@ -1,7 +1,6 @@
-package cluster_test
+package joining_test
 
 import (
-	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -91,31 +90,6 @@ func TestWipedVoterIsRefusedRightAfterAPowerLoss(t *testing.T) {
 		if leader := c.Node("n2").LeaderID(); leader != "" {
 			t.Errorf("%s leads", leader)
 		}
-	})
-}
-
-// wantRefusal waits until the node ends itself because the others refuse it.
-func wantRefusal(t *testing.T, n *clustertest.Node, remedy string) {
-	t.Helper()
-	err := n.WaitFailure()
-	if !errors.Is(err, server.ErrNotAdmitted) || !strings.Contains(err.Error(), remedy) {
-		t.Errorf("%s ended itself with %q, want %q", n.ID, err, remedy)
-	}
-}
-
-// joining starts a node that asks the node at the given address to add it.
-func joining(c *clustertest.Cluster, id, address string) *clustertest.Node {
-	n := c.Add(id)
-	n.Configure(func(config *server.Config) { config.Join = []string{address} })
-	n.Start()
-	return n
-}
-
-func waitVoter(t *testing.T, c *clustertest.Cluster, id string) {
-	t.Helper()
-	c.WaitFor(id+" to be a voter", func() bool {
-		m, ok := c.Node(id).Member(id)
-		return ok && m.Voter
 	})
 }
 

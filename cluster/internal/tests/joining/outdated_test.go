@@ -1,4 +1,4 @@
-package cluster_test
+package joining_test
 
 import (
 	"encoding/json"
@@ -13,10 +13,6 @@ import (
 	"tally/internal/testkit/memdisk"
 	"tally/internal/testkit/need"
 )
-
-// noticed is long enough for a node to tell the others how far its data has come, and for
-// the others to save that.
-const noticed = 10 * time.Second
 
 // A node returns with an earlier copy of its data. All others refuse it, even those that
 // have restarted since. Its next start fails without them.
@@ -315,3 +311,18 @@ func wantLossReported(t *testing.T, n *clustertest.Node) {
 		t.Errorf("the next start of %s returned %v, want %q", n.ID, err, want)
 	}
 }
+
+// The survivor knows that another member had applied more entries.
+func TestSurvivorIsBehind(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		n1 := c.Node("n1")
+		c.WaitAgree()
+		time.Sleep(noticed)
+		n1.Crash()
+		raiseRecord(t, n1, "n2")
+		if ahead := n1.Recover().Ahead; len(ahead) != 1 || ahead["n2"] != 1_000_000 {
+			t.Errorf("ahead are %v", ahead)
+		}
+	})
+}
+

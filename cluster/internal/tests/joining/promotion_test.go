@@ -1,4 +1,4 @@
-package cluster_test
+package joining_test
 
 import (
 	"slices"

@@ -1,4 +1,4 @@
-package cluster_test
+package restores_test
 
 import (
 	"errors"
@@ -194,20 +194,6 @@ func TestOldRevisionsAreTooOld(t *testing.T) {
 	})
 }
 
-// The survivor knows that another member had applied more entries.
-func TestSurvivorIsBehind(t *testing.T) {
-	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		n1 := c.Node("n1")
-		c.WaitAgree()
-		time.Sleep(noticed)
-		n1.Crash()
-		raiseRecord(t, n1, "n2")
-		if ahead := n1.Recover().Ahead; len(ahead) != 1 || ahead["n2"] != 1_000_000 {
-			t.Errorf("ahead are %v", ahead)
-		}
-	})
-}
-
 // A deposed leader may have the longest log, and still lack acknowledged changes. The term of its
 // last entry shows that.
 func TestSurvivorsAreComparedByTheirLogs(t *testing.T) {
@@ -329,17 +315,7 @@ func openStopped(t *testing.T, n *clustertest.Node) *storage.Store {
 	return store
 }
 
-func waitReady(t *testing.T, c *clustertest.Cluster, n *clustertest.Node) {
-	t.Helper()
-	c.WaitFor(n.ID+" to be ready", func() bool { return n.Do(http.MethodGet, "/readyz", "").OK() })
-}
-
 // waitElected waits until the node knows a leader, which need not serve.
 func waitElected(c *clustertest.Cluster, n *clustertest.Node) {
 	c.WaitFor(n.ID+" to know a leader", func() bool { return n.LeaderID() != "" })
-}
-
-// joinThrough makes a node join a cluster from its next start on.
-func joinThrough(n *clustertest.Node, addresses ...string) {
-	n.Configure(func(config *server.Config) { config.InitialCluster, config.Join = nil, addresses })
 }

@@ -1,4 +1,4 @@
-package cluster_test
+package joining_test
 
 import (
 	"context"
@@ -12,17 +12,6 @@ import (
 	"tally/internal/testkit/clustertest"
 	"tally/server"
 )
-
-// skipLibraryRace is called by tests in which members move. When a leader records a new
-// address, the library replaces the follower's entry under a lock but reads its ID without
-// one (replication.go, updateLastAppended; hashicorp/raft#471). The ID is the same before
-// and after, so the race is harmless.
-func skipLibraryRace(t *testing.T) {
-	t.Helper()
-	if raceDetector {
-		t.Skip("the library has a harmless race here")
-	}
-}
 
 // names maps host names to addresses, like DNS.
 type names struct {

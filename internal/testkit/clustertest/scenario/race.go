@@ -1,6 +1,6 @@
 //go:build race
 
-package cluster_test
+package scenario
 
 // raceDetector means that the tests run under the race detector.
 const raceDetector = true

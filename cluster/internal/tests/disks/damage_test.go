@@ -1,4 +1,4 @@
-package cluster_test
+package disks_test
 
 import (
 	"errors"
@@ -10,23 +10,6 @@ import (
 	"tally/internal/testkit/memdisk"
 	"tally/server"
 )
-
-// withSnapshotsNow makes nodes take snapshots continuously and keep the given number of
-// entries before them.
-func withSnapshotsNow(trailing uint64) func(*server.Config) {
-	return func(c *server.Config) {
-		c.SnapshotInterval, c.SnapshotThreshold, c.TrailingLogs = 50*time.Millisecond, 20, trailing
-	}
-}
-
-// increaseUntil increases until the newest snapshot of a node has reached an index.
-func increaseUntil(c *clustertest.Cluster, n *clustertest.Node, snapshotAt uint64) {
-	c.WaitFor("a snapshot of "+n.ID, func() bool {
-		n.Increase(group, key, 1)
-		_, _, snapshot := n.Disk().Extent()
-		return snapshot >= snapshotAt
-	})
-}
 
 // When a node starts, it does not read the entries that its snapshot covers. If one of them is
 // damaged, it must not send that entry to a node that lacks it. It sends a snapshot instead.

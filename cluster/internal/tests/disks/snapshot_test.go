@@ -1,4 +1,4 @@
-package cluster_test
+package disks_test
 
 import (
 	"fmt"
@@ -12,23 +12,6 @@ import (
 	"tally/internal/testkit/need"
 	"tally/server"
 )
-
-// hangs makes a call block until the disk is repaired.
-var hangs = memdisk.Fault{Hang: true}
-
-// withSmallLog makes nodes take snapshots continuously and delete their log.
-func withSmallLog(config *server.Config) {
-	config.SnapshotInterval = 50 * time.Millisecond
-	config.SnapshotThreshold = 10
-	config.TrailingLogs = 5
-}
-
-func waitSnapshot(c *clustertest.Cluster, nodes ...*clustertest.Node) {
-	for _, n := range nodes {
-		before := n.Disk().Calls(storage.OpCloseSnapshot)
-		c.WaitFor("a snapshot on "+n.ID, func() bool { return before > 0 || n.Disk().Calls(storage.OpCloseSnapshot) > before })
-	}
-}
 
 // There are two kinds of log stores: those that may have gaps, and those that must be emptied
 // before entries can follow a snapshot.
