@@ -490,6 +490,15 @@ describe('the console', skipFor(missingForBrowser()), () => {
       assert.match(await ask('plain', 'dismiss'), /holds cannot be read.*contributors cannot be read/s)
     })
 
+    test('says why a counter stays whose hold also covers another counter', async (t) => {
+      await tally.increaseGroupCounters({ groupID: 'pair', counters: { seats: 1, meals: 1 }, hold: 'order', ttl: '1h' })
+      const page = await openGroup(t, 'pair')
+      page.on('dialog', (dialog) => dialog.accept())
+      await page.getByRole('button', { name: 'Delete seats' }).click()
+      await page.getByText(/Delete seats in pair failed, and nothing was changed: .*holds/).waitFor()
+      assert.deepEqual(await tally.get('pair'), { seats: 1, meals: 1 })
+    })
+
     test('shows nothing of one token to the next, but says that an outcome is unknown', async (t) => {
       await tally.set('payroll', 'salary', 4710)
       await tally.declareRanking('payroll', { prefix: 'payroll', key: 'salary' })
