@@ -49,9 +49,6 @@ func checksum(path string) (string, error) {
 // verifyEvidence returns an error if the files are not those that the run left. To the checker, a
 // journal that was cut short would look like lost changes.
 func verifyEvidence(folder string, want map[string]string) error {
-	if want == nil {
-		return nil // releases up to 0.15.0 recorded no checksums
-	}
 	got, err := checksums(folder)
 	if err != nil {
 		return err

@@ -73,6 +73,8 @@ func (d *decision) statusProbes() []string {
 		return union(d.listed(), without(d.otherMembers(), d.PeerAddr)...)
 	case len(d.InitialCluster) > 0 && !d.isInitialMember():
 		return d.listed()
+	case d.hasData() && d.Leader == "": // if all members have moved at once, they find each other only there
+		return d.listed()
 	}
 	return nil
 }

@@ -10,9 +10,10 @@ import (
 	"tally/internal/overload/ratelimit"
 )
 
-// Limit counts the calls of each user. See cluster.Limit.
+// Limit counts the calls of each user.
 type Limit struct {
 	*ratelimit.Limiter
+	// Full is the quota of a user who has made no recent calls.
 	Full counter.Quota
 }
 

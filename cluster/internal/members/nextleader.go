@@ -20,7 +20,6 @@ const (
 	unable                    // it would refuse changes, or most voters could not forward theirs
 	notServing                // it is not ready, for example because it is catching up
 	slow                      // its disk is
-	unknown                   // it has just started
 	fit
 )
 
@@ -30,8 +29,6 @@ func fitnessOf(view status.View, id string) fitness {
 		return silent
 	case !canCommit(view, voter):
 		return unable
-	case !reportsHealth(voter):
-		return unknown
 	case !voter.Serving:
 		return notServing
 	case voter.Disk.Slow:
@@ -40,20 +37,12 @@ func fitnessOf(view status.View, id string) fitness {
 	return fit
 }
 
-func reportsHealth(voter message.NodeInfo) bool {
-	return voter.Serving || len(voter.Linked) > 0 || voter.Disk != message.Disk{}
-}
-
 // canCommit reports whether a voter has disk space, and is linked with a majority that has space too.
 func canCommit(view status.View, voter message.NodeInfo) bool {
-	linked := voter.Linked
-	if voter.ID != view.Self.ID && !reportsHealth(voter) {
-		linked = append([]string{view.Self.ID}, view.Running...)
-	}
 	usable := 0
 	for _, id := range view.Voters {
 		isFull := view.Answers[id].DiskFull || id == view.Self.ID && view.Self.DiskFull
-		if !isFull && (id == voter.ID || slices.Contains(linked, id)) {
+		if !isFull && (id == voter.ID || slices.Contains(voter.Linked, id)) {
 			usable++
 		}
 	}

@@ -25,7 +25,7 @@ func viewOf(voters, cuts string) status.View {
 	for _, id := range view.Running {
 		is := func(trait string) bool { return slices.Contains(traits[id], trait) }
 		info := message.NodeInfo{ID: id, DiskFull: is("full"), AppliedIndex: 7}
-		if !is("old") {
+		if !is("starting") {
 			info.Serving, info.Disk.Slow = !is("draining"), is("slow")
 			info.Linked = slices.DeleteFunc(slices.Clone(view.Running), func(other string) bool {
 				return other == id || strings.Contains(cuts, min(id, other)+"-"+max(id, other))
@@ -61,9 +61,8 @@ func TestRank(t *testing.T) {
 		{"ok slow,preferred ok", "", "n3 n2"},
 		{"ok draining,preferred ok", "", "n3 n2"},
 		{"ok down full", "", "n3 n2"},
-		{"ok old ok", "", "n3 n2"},
-		{"ok slow old", "", "n3 n2"},
-		{"ok old,full old", "", "n3 n2"},
+		{"ok starting ok", "", "n3 n2"},
+		{"ok slow starting", "", "n2 n3"},
 		{"ok full draining slow ok", "", "n5 n4 n3 n2"},
 		{"ok ok ok ok ok", "n2-n3", "n4 n5 n2 n3"},
 		{"ok preferred ok ok ok", "n2-n3 n2-n4 n2-n5", "n3 n4 n5 n2"},
@@ -94,11 +93,11 @@ func TestReasonToGo(t *testing.T) {
 		{"ok ok full", "", stay},
 
 		{"full ok ok", "", noSpace},
-		{"full old old", "", noSpace},
+		{"full starting starting", "", stay}, // until they report their links, a second later,
 		{"full,preferred slow ok", "", noSpace},
 		{"full ok ok", "n1-n3", noSpace},
 		{"full ok down", "", stay},
-		{"full old down", "", stay},
+		{"full starting down", "", stay},
 		{"full ok full", "", stay},
 		{"full full ok ok ok", "", stay},
 		{"refusing ok full ok ok", "n1-n4 n1-n5", noSpace},
@@ -113,17 +112,17 @@ func TestReasonToGo(t *testing.T) {
 		{"slow slow ok ok ok", "", stay},
 		{"slow behind ok", "", stay},
 		{"slow draining ok", "", stay},
-		{"slow old old", "", stay},
+		{"slow starting starting", "", stay},
 		{"slow ok ok", "n2-n3", stay},
 
 		{"ok ok ok", "n1-n3", brokenLink},
-		{"ok ok old", "n1-n3", brokenLink},
+		{"ok ok starting", "n1-n3", brokenLink},
 		{"ok ok ok ok down", "n1-n3", brokenLink},
 		{"ok ok ok ok ok", "n1-n3 n2-n4", stay},
 		{"ok ok following", "n1-n3", stay},
 		{"preferred ok ok", "n1-n3", stay},
 		{"ok slow ok", "n1-n3", stay},
-		{"ok old ok", "n1-n3", stay},
+		{"ok starting ok", "n1-n3", stay},
 		{"ok ok ok", "n2-n3", stay},
 
 		{"ok preferred ok", "", higherPriority},

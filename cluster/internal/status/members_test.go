@@ -46,7 +46,7 @@ func TestMembersStayInAFullTable(t *testing.T) {
 	m.Connected(peer.Hello{NodeID: "n2", PeerAddr: "n2:9101"})
 	for i := range 2 * membersMax {
 		m.Connected(peer.Hello{NodeID: fmt.Sprint("connected", i), PeerAddr: "x:1"})
-		m.refusedBy(fmt.Sprint("refused", i), "no")
+		m.refusedBy(fmt.Sprint("refused", i), &peer.RefusedError{Reason: "no"})
 		m.learn(map[string]message.Address{fmt.Sprint("learned", i): {PeerAddr: "x:1"}})
 	}
 	if n := len(m.byID); n != membersMax {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 
 	"tally/cluster/internal/message"
 )
@@ -25,13 +24,8 @@ type View struct {
 
 // Round requests the status of all other members once.
 func (e *Exchange) Round(ctx context.Context) View {
-	var listed sync.WaitGroup
-	if e.Raft.LeaderID() == "" {
-		listed.Go(func() { e.askListed(ctx) })
-	}
 	view := View{Self: e.Self(), EarlierCommit: e.LastView().Self.CommitIndex}
 	view.Answers = collect(e.Ask(ctx, view.Self.Members))
-	listed.Wait()
 	view.Leader, view.Voters = e.Raft.LeaderID(), e.Raft.Voters()
 	for _, id := range view.Voters {
 		if e.Members.Running(id) {

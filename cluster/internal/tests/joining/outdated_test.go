@@ -325,4 +325,3 @@ func TestSurvivorIsBehind(t *testing.T) {
 		}
 	})
 }
-
