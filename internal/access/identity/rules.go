@@ -130,6 +130,8 @@ func (p Principal) missingRule(verb Verb, groups scope, key string, amount uint6
 	for i := range p.rules.list {
 		r := &p.rules.list[i]
 		switch {
+		case verb.writes() && r.while != "" && (key == r.while || key == allKeys) && p.isGranted(r.groups, groups):
+			return insufficient("the rule in line %d of --user-rules-file closes the group with the counter %q, so no rule can let users write it; use a token with role service", r.line, r.while)
 		case !r.allows(who, verb):
 		case verb == Contribute && r.exclusive && r.covers(&p, verb, groups): // a new rule would allow a second vote
 			return insufficient("no rule allows this; if %q is one of the choices, add it to the keys in line %d of --user-rules-file", key, r.line)

@@ -312,6 +312,26 @@ func TestSuggestedRuleAllowsTheRequestAndNoMore(t *testing.T) {
 	}
 }
 
+// The file would be invalid with such a rule.
+func TestNoRuleIsSuggestedForAGate(t *testing.T) {
+	p := ruled(t, `- {groups: ["live:*"], keys: [likes], may: [read, contribute], max: 1, while: open}`, nil)
+	const advice = `line 1 of --user-rules-file closes the group with the counter "open", so no rule can let users write it; use a token with role service`
+	for _, c := range []struct {
+		o       counter.Operation
+		refusal string
+	}{
+		{change(counter.Set, "live:1", "open", 0), advice},
+		{change(counter.Increase, "live:1", "open", 1), advice},
+		{counter.Operation{Kind: counter.Delete, Group: "live:1", All: true}, advice},
+		{change(counter.Set, "live:1", "claps", 1), "would need"},
+		{change(counter.Set, "door", "open", 1), "would need"},
+	} {
+		wantForbidden(t, c.o, p.CheckOperation(&c.o), c.refusal)
+	}
+	_, err := p.CheckKeys(identity.Read, "live:1", []string{"open"})
+	wantForbidden(t, "a read", err, `keys: ["open"], may: [read]}`)
+}
+
 func TestSetNeedsReadOnlyWithKeep(t *testing.T) {
 	const rule = `- {groups: [g], may: [set], max: 9`
 	p, set := ruled(t, rule+"}", nil), change(counter.Set, "g", "score", 0)
