@@ -141,6 +141,27 @@ func TestClosedGroupOnTheRedisPort(t *testing.T) {
 	})
 }
 
+// Scripts and transactions check their operations without adding gates, so users must not reach them.
+func TestUsersHaveNoWayAroundAClosedGroup(t *testing.T) {
+	onStream(t, func(t *testing.T, s site) {
+		s.setOpen(0)
+		conn, err := s.cluster.Network().Host("client").Dial(t.Context(), s.node.ID+":6381")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		commands := "AUTH " + s.tokenOf("ann") + `;EVAL "return redis.call('HINCRBY', KEYS[1], 'claps', 1)" 1 live:1;HSETNX live:1 claps 1;WATCH live:1;QUIT;`
+		if _, err := io.WriteString(conn, strings.ReplaceAll(commands, ";", "\r\n")); err != nil {
+			t.Fatal(err)
+		}
+		if replies, _ := io.ReadAll(conn); strings.Count(string(replies), "-NOPERM") != 3 {
+			t.Errorf("got %s, want three refusals", replies)
+		}
+		s.as("ann", "POST", "/v4/group_open_http_svc/update_group_counter", `{"GroupId":"live:1","Mode":"Increase","GroupCounter":[{"Key":"claps","Value":1}]}`)
+		s.wantCounters("live:1", map[string]int64{"open": 0, "viewers": 0})
+	})
+}
+
 func TestPresenceEndsWhenItsGroupCloses(t *testing.T) {
 	onStream(t, func(t *testing.T, s site) {
 		s.admin("PUT", "/v1/groups/live:3/counters", `{"counters":{"open":1}}`)
