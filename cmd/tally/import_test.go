@@ -109,11 +109,16 @@ func TestMergeOfACorrectedFile(t *testing.T) {
 	if id == nil {
 		t.Fatalf("got %q", report)
 	}
-	corrected := file + "post:2,views,5,\n"
+	corrected := strings.Replace(file, "800", "900", 1) + "post:2,views,5,\n"
 	mustFail(t, `line 2: another merge has recently added to the counter "views" of "post:1".*--merge-id`, corrected, merge...)
-	mustRun(t, corrected, append(merge, "--merge-id", id[1])...)
+	if got := mustRun(t, corrected, append(merge, "--merge-id", id[1])...); !strings.Contains(got, "even if you have edited them") {
+		t.Errorf("the report hides that 900 was not applied: %q", got)
+	}
+	if got := mustRun(t, file, merge...); !strings.Contains(got, "already merged") || strings.Contains(got, "edited") {
+		t.Errorf("the report of the same file: %q", got)
+	}
 	mustRun(t, corrected, append(merge, "--merge-id", "again")...)
-	if got := mustRun(t, "", "-e", url, "export"); !strings.Contains(got, "post:1,views,1600,\npost:2,views,10,\n") {
+	if got := mustRun(t, "", "-e", url, "export"); !strings.Contains(got, "post:1,views,1700,\npost:2,views,10,\n") {
 		t.Errorf("got %q", got)
 	}
 }

@@ -84,6 +84,10 @@ func (p *program) merge(ctx context.Context, calls *client.Client, merge bulk.Me
 	if merged.Repeated > 0 {
 		status.println(fmt.Sprintf("note: rows that were already merged in the last %v days are left out: %d; "+
 			"with a new --merge-id, they would count a second time", days, merged.Repeated))
+		if merge.Named { // the cluster remembers no values, and only the default ID shows that the file is the same
+			status.println("note: a merge ID adds each counter and user only once, so their rows are left out even if you have edited them; " +
+				"to correct a value, merge the difference with a new --merge-id")
+		}
 	}
 	if merged.Expired > 0 {
 		status.println(fmt.Sprintf("note: rows that have expired during the merge are skipped: %d", merged.Expired))
