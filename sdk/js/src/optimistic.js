@@ -102,6 +102,8 @@ class Store {
   /** @type {Set<() => void>} */
   listeners = new Set()
   #tally
+  /** @type {import('./pagequeue/queued.js').Queued} */
+  #queue
   #part
   /** The user that the state belongs to. */
   #user
@@ -133,6 +135,7 @@ class Store {
    */
   constructor(tally, part) {
     this.#tally = tally
+    this.#queue = Reflect.get(tally, QUEUED)
     this.#part = part
     this.#user = tally.user
     for (const event of LOGIN_EVENTS) tally.on(event, this.#restart)
@@ -156,22 +159,17 @@ class Store {
     const track = (/** @type {string[]} */ kinds) => new Unseen((change) => amountOf(change, kinds, group, key), () => this.#catchUp(), () => this.#update({}))
     const plain = track(mine ? ['increase', 'decrease'] : ['increase', 'decrease', 'increase-contribution'])
     const own = track(mine ? ['increase-contribution'] : [])
-    const leave = this.#queue?.subscribe((changes) => {
+    const leave = this.#queue.subscribe((changes) => {
       plain.takeQueue(changes)
       own.takeQueue(changes)
     })
     const stop = () => {
-      leave?.()
+      leave()
       plain.close()
       own.close()
     }
     this.#increases = { plain, own, stop }
     this.#update({ result: this.state.result })
-  }
-
-  /** @returns {import('./pagequeue/queued.js').Queued | undefined} missing in a client of an earlier version */
-  get #queue() {
-    return Reflect.get(this.#tally, QUEUED)
   }
 
   /**
@@ -214,7 +212,7 @@ class Store {
     const { group, keys, mine } = /** @type {{group: string, keys: string[], mine?: boolean}} */ (this.#part)
     this.#leaveQueue?.()
     this.#queued = undefined
-    if (mine) this.#leaveQueue = this.#queue?.follow(group, keys[0], (value) => this.#showQueued(value))
+    if (mine) this.#leaveQueue = this.#queue.follow(group, keys[0], (value) => this.#showQueued(value))
   }
 
   /** @param {Int64 | undefined} value stays until a read has its outcome, as that of a click does */
