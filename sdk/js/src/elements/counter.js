@@ -22,7 +22,7 @@ const shellWord = (text) => (/^[\w:=./-]+$/.test(text) ? text : `'${text.replace
  * The reason for nothing goes to the browser's console, for the developer.
  */
 export class CounterElement extends HTMLElement {
-  static observedAttributes = ['group', 'counter', 'key']
+  static observedAttributes = ['group', 'counter']
   /** @type {import('./visitor.js').Visitor | undefined} set by the class that is defined */
   visitor
   /** The key if the attribute is missing. */
@@ -48,9 +48,9 @@ export class CounterElement extends HTMLElement {
   }
 
   // These are no properties "group" and "counter", because frameworks would then assign to them.
-  // "key" is the older name of "counter". React and Vue keep it for themselves.
+  // "key" is an easy mistake for "counter", and the default would then send clicks to the wrong counter.
   get names() {
-    return { group: this.getAttribute('group') ?? '', key: this.getAttribute('counter') ?? this.getAttribute('key') ?? this.defaultKey }
+    return { group: this.getAttribute('group') ?? '', key: this.getAttribute('counter') ?? (this.hasAttribute('key') ? '' : this.defaultKey) }
   }
 
   get stores() {

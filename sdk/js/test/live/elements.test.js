@@ -36,7 +36,7 @@ test('the like button on a local cluster', skipFor(missingForBrowser()), async (
     { method: 'PUT', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify({ counters }) })
   await set('room', { likes: 13, views: 12345 })
   const [html] = codeIn('docs/using/elements.md', 'html', 'Try it on your machine').map((code) => code.replace('http://127.0.0.1:8102', cluster.nodes.n1))
-  const site = await serve(t, { '/': `${html}<tally-count group="room" key="views"></tally-count><tally-like group="new" label="Clap"></tally-like><tally-count group="my post" counter="views"></tally-count>` })
+  const site = await serve(t, { '/': `${html}<tally-count group="room" counter="views"></tally-count><tally-like group="new" label="Clap"></tally-like><tally-count group="my post" counter="views"></tally-count>` })
   const newVisitor = await startBrowser(t)
   const [ann, bob] = [await newVisitor(), await newVisitor()]
   const warning = ann.waitForEvent('console', (message) => message.text().includes("tally increase 'my post' views=0"))

@@ -96,11 +96,21 @@ describe('the elements', skipFor(missingForBrowser()), () => {
       createRoot(document.querySelector('main')).render(<p>${viewsOf('react')}<tally-like group="react" counter="stars" /></p>)`
     const stdin = { contents, loader: 'jsx', resolveDir: path.join(root, 'sdk/js') }
     const { outputFiles } = await build({ stdin, jsx: 'automatic', bundle: true, minify: true, write: false })
-    const page = await visit(t, '<main></main><tally-count id="stars" group="react" key="stars"></tally-count>')
+    const page = await visit(t, '<main></main><tally-count id="stars" group="react" counter="stars"></tally-count>')
     await page.addScriptTag({ content: outputFiles[0].text })
     await page.getByRole('button').click()
     await page.waitForFunction("shown('#stars') === '1' && shown('main tally-count') === '1'")
     assert.deepEqual(await counters('react'), { stars: 1, views: 1 })
+  })
+
+  test('take no click for the default counter if the page has written key for counter', { timeout }, async (t) => {
+    const page = await visit(t, '<tally-like group="mistake" label="right"></tally-like>')
+    await page.getByRole('button', { name: 'right 0' }).waitFor()
+    await Promise.all([
+      page.waitForEvent('console', (message) => message.text().includes('it needs the attributes group and counter')),
+      page.evaluate(`document.body.insertAdjacentHTML('beforeend', '<tally-like id="wrong" group="mistake" key="stars"></tally-like>')`),
+    ])
+    assert.equal(await page.evaluate("part('#wrong', 'button').disabled"), true)
   })
 
   test('keep the focus when their row moves', { timeout }, async (t) => {
