@@ -108,6 +108,8 @@ func TestNotesOnTables(t *testing.T) {
 	for text, want := range map[string]string{
 		"Content,Title,Views\na,A,3":      "[]",
 		"Content,Views\nTotal,3\na,3":     `rows that look like totals: 1, such as "Total" in line 2`,
+		"Content,Title,Views\na,3":        `rows with fewer cells than the header: 1, such as "a" in line 2`,
+		"Content,Title,Views,\na,A,":      "[]",
 		"Content,Views,expires\na,3,1h":   "sets no expiry times",
 		"Content,Views,User\na,3,someone": "pass --contributions",
 	} {
