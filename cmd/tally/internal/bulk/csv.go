@@ -36,10 +36,10 @@ func (t *Table) parseCSV(text string) error {
 			return errors.New("it is a table with padded columns, not CSV; run psql with --csv")
 		case len(cells) == 1 && len(in.cells) == 1:
 			t.problems.addf(&Row{Line: r.line}, "the row has only one cell; separate cells with %q, as in the header, or remove the line if it is a comment", h.separator)
+		case t.options.Layout != nil && len(in.cells) < len(h.names): // a missing cell would shift counts into other columns
+			t.problems.addf(&Row{Line: r.line}, "the row has %d cells, but the header has %d; write a %q for each empty cell, or open the file in a spreadsheet and save it again",
+				len(in.cells), len(h.names), h.separator)
 		default:
-			if t.options.Layout != nil && len(in.cells) < len(h.names) { // some programs leave out the empty cells at the end
-				t.remark("rows with fewer cells than the header", "their last columns are taken as empty, so check that no cell is missing in the middle", cells[0], r.line)
-			}
 			h.fill(r, in.cells)
 			if err := t.readNames(r, h, in.trimmed); err != nil {
 				t.problems.addf(&Row{Line: r.line}, "%v", err)

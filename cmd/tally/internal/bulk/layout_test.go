@@ -27,7 +27,6 @@ func TestTablesAsPeopleSaveThem(t *testing.T) {
 		{name: "semicolons", text: "Page path;Views;Likes;Rate\r\n/;1 200;3;1,43\r\n/café;139;;1,67\r\n"},
 		{name: "comments", text: "# ----\n# Pages, by views\n# From: 20260224\n\n" + plain},
 		{name: "a heading of two lines", text: strings.Replace(plain, "Page path", "\"Page \npath\"", 1)},
-		{name: "short rows", text: "Page path,Views,Likes\n/,1200,3\n/café,139\n"},
 		{name: "rows without counts", text: plain + ",,,9\n/new,,,\n"},
 		{name: "two files in one", text: strings.Replace(plain, "/café", "Page path,Views,Likes,Views per user\n/café", 1)},
 		{name: "columns that have a meaning elsewhere", text: "Page path,Views,Likes,Expiry date,value,user\n/,1200,3,soon,x,ann\n/café,139,,,,\n"},
@@ -85,6 +84,7 @@ func TestMistakesInTablesAreNamed(t *testing.T) {
 		header + ",221,3":               `line 2: the row has counts, but its column "Page" is empty`,
 		header + "/,1,n/a":              `line 2: in the column "Likes", the value "n/a" is not a whole number`,
 		header + "/,1,200,":             "line 2: the row has 4 cells, but the header has 3",
+		header + "/,1":                  "line 2: the row has 2 cells, but the header has 3",
 		header + "'90s,1,2":             `line 2: the apostrophe in "'90s"`,
 		header + "1.23457E+17,1,2":      "line 2: the name \"1.23457E+17\" is a long number",
 		header + "/,1,\n/,1,":           `line 3: the counter "views" of "page:/" is also in line 2`,
@@ -108,7 +108,6 @@ func TestNotesOnTables(t *testing.T) {
 	for text, want := range map[string]string{
 		"Content,Title,Views\na,A,3":      "[]",
 		"Content,Views\nTotal,3\na,3":     `rows that look like totals: 1, such as "Total" in line 2`,
-		"Content,Title,Views\na,3":        `rows with fewer cells than the header: 1, such as "a" in line 2`,
 		"Content,Title,Views,\na,A,":      "[]",
 		"Content,Views,expires\na,3,1h":   "sets no expiry times",
 		"Content,Views,User\na,3,someone": "pass --contributions",
