@@ -208,6 +208,9 @@ func (n *Node) notReady() (reason counter.Reason, detail string) {
 			return "", "it is catching up: " + check.Detail
 		} else if !check.OK {
 			reason, _ = n.members.MissingQuorum()
+			if life.Reason == counter.ReasonNoPlace && n.raft.IsMember(n.config.NodeID) && n.raft.LeaderID() == "" {
+				return reason, check.Detail // it lacks a leader, and not its place
+			}
 			return cmp.Or(reason, life.Reason), check.Detail
 		}
 	}

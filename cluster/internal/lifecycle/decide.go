@@ -26,6 +26,7 @@ type decision struct {
 func Decide(previous State, f Facts) (State, Action) {
 	d := decision{f, previous}
 	d.next.clusterID, d.next.index, d.next.SetAside = f.ClusterID, f.LastIndex, f.SetAside
+	d.next.isAlone = f.isOnlyMember()
 	for _, call := range f.Calls {
 		if call.Err != nil {
 			d.next.refusal, d.next.refusalAt = call.Err.Error(), f.Now

@@ -70,6 +70,7 @@ type Outcome struct {
 type Facts struct {
 	Intent
 	Local
+	// Started is the time since which the node has listened for calls without an interruption.
 	Started, Now time.Time
 
 	// Asked is the probe of the current round, and Complete means that all of its answers are here.

@@ -80,12 +80,13 @@ func (d *decision) learnLineage() {
 //
 // A named address alone is not enough, because it may have passed to a stranger. So the other cluster must
 // also be the source of this one's data, or have a member at this node's address. If it has an older log, it is
-// enough that it knows this address, or was restored too.
+// enough that it knows this address. Until a node has joined this one, it is also enough that it was restored
+// too: that is a second restore on the same day, while later it would be a stranger.
 func (s *State) evidence(other Answer) peer.Evidence {
 	lineage, cluster := &s.Record.Lineage, Short(other.Hello.ClusterID)
 	isNamed := slices.Contains(lineage.Named, other.Address) && !slices.Contains(lineage.Answered, other.Address)
 	index := other.Hello.Claim.Index
-	isRelated := cluster == lineage.Source || other.Contact == Calls || index < s.index && (other.Contact == Asks || index >= fsm.LogStartInterval)
+	isRelated := cluster == lineage.Source || other.Contact == Calls || index < s.index && (other.Contact == Asks || s.isAlone && index >= fsm.LogStartInterval)
 	switch {
 	case s.index < fsm.LogStartInterval || cluster == "" || other.Hello.ClusterID == s.clusterID:
 		return 0

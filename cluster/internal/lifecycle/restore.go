@@ -43,13 +43,14 @@ func (d *decision) checkRestore() {
 	d.listenForSuccessor()
 	since := func(t time.Time) bool { return d.Now.Sub(t) < d.Deadlines.Scale(successorSilence) }
 	switch successor := d.next.successor; {
+	case d.isStray() && d.next.Reason == counter.ReasonWrongCluster: // its settings say more than a claim
 	case since(d.next.successorAt):
 		d.become(Replaced, counter.ReasonReplaced, fmt.Sprintf(`%s serves no clients, because a restore or recovery has replaced its cluster with that of %s at %s; `+
 			`if that was a mistake, stop %[2]s and the nodes that have joined it, and this cluster serves again within seconds; `+
 			`to keep the new cluster, stop %[1]s and the other old nodes, and run "tally set-aside" for each; `+
 			`to keep the old cluster after clients have used the new one, stop all nodes, set the new ones aside, and use "tally recover" on the old ones, or revisions go back for clients; `+
 			`either way, the writes that only the other cluster has are lost`, d.ID, successor.ID, successor.Address))
-	case d.isStray() && since(d.next.oldNodeAt) && d.next.Reason != counter.ReasonWrongCluster:
+	case d.isStray() && since(d.next.oldNodeAt):
 		d.become(Misplaced, counter.ReasonWrongCluster, fmt.Sprintf(`%s has data of a restored cluster and cannot join another one, and its old cluster still runs; `+
 			`to join, stop %[1]s and run "tally set-aside" for it; to replace the old cluster, give %[1]s the settings with which it was restored`, d.ID))
 	}

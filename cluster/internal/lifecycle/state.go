@@ -60,6 +60,7 @@ type State struct {
 
 	clusterID string
 	index     uint64
+	isAlone   bool // it is the only member
 	claims    bool // it tells the clusters in its lineage that it has replaced them
 
 	successor   message.Successor // the node whose claim was heard last

@@ -66,7 +66,7 @@ type Life struct {
 func (l *Life) Begin() error {
 	l.calls = make(chan lifecycle.Answer, callsMax)
 	l.firstLook, l.looked = context.WithTimeout(l.Raft.Tasks.Ctx, l.Raft.Deadlines.Scale(firstLookMax))
-	l.facts = lifecycle.Facts{Intent: l.Intent, Started: time.Now()}
+	l.facts = lifecycle.Facts{Intent: l.Intent}
 	l.observe()
 	record, err := beginRecord(l.Storage, l.facts)
 	if err != nil {
@@ -100,6 +100,7 @@ func (l *Life) Claim(asker peer.Hello) peer.Claim {
 // Run works until ctx ends.
 func (l *Life) Run(ctx context.Context) {
 	defer l.looked()
+	l.facts.Started = time.Now() // until now, no other node could call this one
 	for ctx.Err() == nil {
 		if err := l.round(ctx); err != nil && ctx.Err() == nil {
 			l.Fatal(err)
@@ -255,7 +256,11 @@ func (l *Life) observe() {
 	}
 	slices.Sort(local.Known)
 	local.Known = slices.Compact(local.Known)
-	l.facts.Local, l.facts.Now = local, time.Now()
+	now := time.Now()
+	if now.Sub(l.facts.Now) > l.Raft.Deadlines.LastSeen() { // a stalled node has not listened, so it begins again
+		l.facts.Started = now
+	}
+	l.facts.Local, l.facts.Now = local, now
 }
 
 func (l *Life) log(previous, state *lifecycle.State) {
@@ -266,7 +271,11 @@ func (l *Life) log(previous, state *lifecycle.State) {
 	case previous.Refuses() && !state.Refuses():
 		l.Logger.Info("no other cluster answers, so this node now serves clients", "node", l.Raft.ID)
 	case state.Reason == counter.ReasonNoPlace && isDue && l.facts.Complete:
-		l.Logger.Info("not in a cluster yet", "node", l.Raft.ID, "reason", state.Detail)
+		if l.Peers != nil { // also a member that has lost its leader
+			l.Logger.Info("waiting for the peers", "node", l.Raft.ID, "reason", state.Detail)
+		} else {
+			l.Logger.Info("not in a cluster yet", "node", l.Raft.ID, "reason", state.Detail)
+		}
 	case l.facts.Outcome != nil && l.facts.Outcome.Kind == lifecycle.AskToJoin && l.facts.Outcome.Err == nil:
 		l.Logger.Info("joined the cluster", "node", l.Raft.ID)
 		return

@@ -163,6 +163,7 @@ func TestEntriesThatWereNeverCommittedAreNotKept(t *testing.T) {
 		c.Heal()
 		c.WaitAgree()
 		mustIncrease(t, deposed, 1)
+		c.WaitAgree()
 		if first, _, _ := deposed.Disk().Extent(); first <= last {
 			t.Errorf("the log begins at %d, and entries up to %d were never committed", first, last)
 		}

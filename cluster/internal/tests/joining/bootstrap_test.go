@@ -208,9 +208,7 @@ func TestNodeWithDataIsNoInitialMember(t *testing.T) {
 			t.Errorf("n3 reads %v, want 50", reply)
 		}
 		for _, n := range c.Nodes() {
-			if ok, detail := n.Ready("member"); !ok {
-				t.Errorf("%s is not ready: %s", n.ID, detail)
-			}
+			c.WaitFor(n.ID+" to be ready", n.Process().Cluster().IsReady)
 		}
 	})
 }
@@ -302,7 +300,7 @@ func TestClustersOfTheirOwnAreNotReadyAsOne(t *testing.T) {
 				for _, n := range c.Nodes()[1:] {
 					c.WaitFor(n.ID+" to say that it has another cluster", func() bool {
 						ok, detail := n.Ready("member")
-						return !ok && strings.Contains(detail, "n1") && strings.Contains(detail, "empty data directory")
+						return !ok && strings.Contains(detail, "n1") && strings.Contains(detail, map[string]string{"initial cluster": "empty data directory", "join": "tally set-aside"}[name])
 					})
 				}
 			})

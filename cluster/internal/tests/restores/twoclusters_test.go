@@ -168,7 +168,9 @@ func TestAllMachinesStartAtOnceAfterARecovery(t *testing.T) {
 		if reply := nodes[1].Read(group); reply.Code != counter.NoLeader {
 			d.t.Errorf("the first read of an old node is %v", reply)
 		}
-		d.wantNoWrite(nodes[2], replaced)
+		// The new node's refusal of a connection may arrive before its claim, and is then the reason.
+		d.wantNoWrite(nodes[2], "set-aside")
+		d.wantNoData(nodes[2], replaced)
 		d.wantWhole(7, nodes[0])
 	})
 }
@@ -303,6 +305,8 @@ func TestGoingBackStopsTheClusterThatItReplaces(t *testing.T) {
 				d.wantWhole(7, nodes...)
 				mustIncrease(d.t, back, 100)
 
+				back.SetAside()
+				old.FormerClusters = back.Disk().FormerClusters // only the old data moves back
 				back.PutBack(old)
 				settings(back)
 				d.recoverAlone(back, nodes[0], nodes[2])
