@@ -13,10 +13,12 @@ import (
 // refuses them.
 func (n *Node) Interpret(interpreter draft.Interpreter) { n.runner.Interpreter.Store(&interpreter) }
 
-// CanTransact reports whether the cluster's level allows transactions.
-func (n *Node) CanTransact(ctx context.Context) (bool, error) {
-	if active, _ := n.machine.ActiveLevel(); active < fsm.DecisionLevel && !n.caughtUp.Load() {
-		if _, err := n.readIndexes.WaitLinearizable(ctx, counter.Caller{}); err != nil {
+// CanTransact reports whether the cluster's level is known to allow transactions. It returns
+// upgrade_needed only after a leader has confirmed a lower level, because this node may be behind. If
+// stale is set, the lack of that confirmation is no error, and only a ready node waits for it.
+func (n *Node) CanTransact(ctx context.Context, stale bool) (bool, error) {
+	if !stale || n.caughtUp.Load() {
+		if err := n.checkLevel(ctx, fsm.DecisionLevel); err != nil && (!stale || err.Code == counter.UpgradeNeeded) {
 			return false, err
 		}
 	}

@@ -66,7 +66,7 @@ func (p *pipeline) parseRequest(c *command, words []string) (request, error) {
 			return r, err
 		}
 	}
-	if err = p.choose(&r, c.name); err == nil && c.scripting {
+	if err = p.choose(&r); err == nil && c.scripting {
 		words, err = p.prepareScript(c, words)
 	}
 	switch { // the parser reuses the list of words
@@ -81,14 +81,10 @@ func (p *pipeline) parseRequest(c *command, words []string) (request, error) {
 }
 
 // choose decides between a plain change and a transaction, and clears r.change for a transaction. It
-// clears r.words if the caller has no transactions. An empty request asks whether it has them.
-func (p *pipeline) choose(r *request, name string) error {
-	level4, failure := p.server.service.CanTransact(p.server.ctx, &p.caller)
-	if failure != nil {
-		return failure
-	}
+// clears r.words for users under rules, who have no transactions.
+func (p *pipeline) choose(r *request) error {
 	forbidden := p.server.service.CheckTransaction(&p.caller)
-	transacts := level4 && forbidden == nil
+	transacts := forbidden == nil
 	if !transacts {
 		r.words = nil
 	}
@@ -96,30 +92,20 @@ func (p *pipeline) choose(r *request, name string) error {
 	needed := c.plain == never || inMulti && p.watches.list != nil ||
 		c.operations[0].Expiry.Rule == counter.ExpireAfter && c.operations[0].Expiry.Ms < counter.ExpiryMin.Milliseconds()
 	switch {
-	case needed && !level4:
-		return fmt.Errorf("this use of %s needs cluster level 4; nothing was changed; upgrade all nodes, then run: tally cluster level raise", name)
 	case needed && !transacts:
 		return forbidden
 	case needed, transacts && c.plain == roughly:
 	case transacts && inMulti && c.operations[0].Condition.Checked: // NX is often not met, which would refuse all
 	default:
-		// A transaction takes a longer time to live, and may find that it need not change the key.
-		if err := p.makePlain(c, level4, transacts); err == nil || !transacts || !c.whole {
+		c.operations[0].Whole = c.whole && transacts // rules are about single counters
+		if err := p.server.service.Check(&p.caller, &counter.Mutation{Operations: c.operations}); err == nil {
+			return nil
+		} else if !transacts || !c.whole {
 			return err
 		}
+		// A transaction takes a longer time to live, and may find that it need not change the key.
 	}
 	r.change = change{}
-	return nil
-}
-
-// makePlain prepares the operations of c for the state machine. The flags say which options they may
-// have. Rules are about single counters, so their users get no Whole.
-func (p *pipeline) makePlain(c *change, inherit, whole bool) error {
-	o := &c.operations[0]
-	o.Inherit, o.Whole = o.Inherit && inherit, c.whole && whole
-	if err := p.server.service.Check(&p.caller, &counter.Mutation{Operations: c.operations}); err != nil {
-		return err
-	}
 	return nil
 }
 
@@ -142,27 +128,7 @@ func (p *pipeline) submit(b batch, atomic bool, key string) (err *counter.Error)
 	if !plain || mayMiss && err != nil && err.Code == counter.CounterNotFound {
 		err = p.transact(b, atomic, key)
 	}
-	// The level may have risen since the first attempt, which then had other operations. Proposing
-	// those cannot change anything, because the key is taken.
-	if err != nil && err.Code == counter.IdempotencyKeyReused && p.parseBelowLevel4(b) {
-		err = p.propose(b, atomic, key)
-	}
 	return err
-}
-
-// parseBelowLevel4 gives the requests the operations that they have below level 4, if all have any.
-func (p *pipeline) parseBelowLevel4(b batch) bool {
-	for i := range b {
-		r := &b[i]
-		if r.words == nil || r.command.parse == nil {
-			return false
-		}
-		a, _ := r.command.withGroups(p.database, r.words[1:]) // parseRequest has checked the arguments
-		if r.change, _ = r.command.parse(r.command.change, a); r.change.plain == never || p.makePlain(&r.change, false, false) != nil {
-			return false
-		}
-	}
-	return len(b) > 0
 }
 
 // propose executes b as a plain change.
@@ -218,7 +184,7 @@ func (p *pipeline) reply(r *request, outcomes []counter.Outcome) {
 // transact executes b as a transaction on the leader.
 func (p *pipeline) transact(b batch, atomic bool, key string) *counter.Error {
 	if atomic && slices.ContainsFunc(b, func(r request) bool { return r.words == nil }) {
-		return counter.Errorf(counter.Overloaded, "the cluster level or the rules changed during the transaction; send it again")
+		return counter.Errorf(counter.Overloaded, "the rules changed during the transaction; send it again")
 	}
 	code := program{atomic: atomic, protocol: p.protocol, database: p.database, token: p.token, commands: make([][]string, len(b))}
 	t := &draft.Transaction{IdempotencyKey: key, ReadOnly: true}

@@ -143,7 +143,20 @@ func TestInterruptedFlushIsUnknown(t *testing.T) {
 }
 
 func TestRefusalsAdviseValidRules(t *testing.T) {
-	rules, err := identity.ParseRules([]byte("- {groups: [none], may: [read]}"))
+	user := underRules(t, "- {groups: [none], may: [read]}")
+	addr, _ := start(t, newMemory(), func(c *redisapi.Config) {
+		c.Authenticate = func(string) (identity.Principal, error) { return user, nil }
+	})
+	for database, name := range []string{"group:" + strings.Repeat("é", 40), "live:1"} {
+		dial(t, addr).expect(fmt.Sprintf("AUTH ann\nSELECT %d\nHINCRBY %s counter 1", database, name),
+			fmt.Sprintf(`OK | OK | -NOPERM ... {groups: [%q], keys: ["counter"], may: [read, increase], max: 1}`, counter.GroupOfKey(database, name)))
+	}
+}
+
+// underRules returns the user ann under the given rules.
+func underRules(t *testing.T, rulesFile string) identity.Principal {
+	t.Helper()
+	rules, err := identity.ParseRules([]byte(rulesFile))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,9 +172,9 @@ func TestRefusalsAdviseValidRules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	addr, _ := start(t, newMemory(), func(c *redisapi.Config) { c.Authenticate = verifier.Verify })
-	for database, name := range []string{"group:" + strings.Repeat("é", 40), "live:1"} {
-		dial(t, addr).expect(fmt.Sprintf("AUTH %s\nSELECT %d\nHINCRBY %s counter 1", token, database, name),
-			fmt.Sprintf(`OK | OK | -NOPERM ... {groups: [%q], keys: ["counter"], may: [read, increase], max: 1}`, counter.GroupOfKey(database, name)))
+	user, err := verifier.Verify(token)
+	if err != nil {
+		t.Fatal(err)
 	}
+	return user
 }

@@ -440,29 +440,22 @@ func TestBelowLevel4(t *testing.T) {
 			c.HighestLevel = 3
 		}
 	}}, func(t *testing.T, cluster *clustertest.Cluster) {
-		c := connect(t, cluster, cluster.Node("n1"))
-		c.expect("SET k 1 EX 60\nEXPIRE k 90\nHINCRBY h a 1\nINCREX k UBOUND 5\nMULTI\nSET a 1\nINCR a\nEXEC", "OK | 1 | 1 | [2 1] | ... | [OK 2]")
-		for _, command := range []string{"EVAL return 0", "GETSET k 1", "SET k 1 PX 200", "EXPIRE k 1 NX", "INCR " + strings.Repeat("k", 129), "WATCH k"} {
-			c.expect(command, "-ERR ... needs cluster level 4...")
-		}
-		c.expect("MULTI\nINCR k\nEXEC\nGET k", `OK | QUEUED | -EXECABORT ... | "2"`)
-		cluster.WaitAgree()
-	})
-}
-
-// The level can rise between two attempts of a command, which then has other operations.
-func TestOnceAcrossLevels(t *testing.T) {
-	runCluster(t, clustertest.Options{Configure: func(c *server.Config) {
-		if c.NodeID == "n3" {
-			c.HighestLevel = 3
-		}
-	}}, func(t *testing.T, cluster *clustertest.Cluster) {
+		const tooLow = "-ERR this needs cluster level 4, and the cluster uses level 3; nothing was changed; ... tally cluster level raise"
 		n1, n3 := cluster.Node("n1"), cluster.Node("n3")
-		once := func(command string) string { return "TALLY.ONCE " + newUUIDv7() + " " + command + "\n" }
-		commands := once("HINCRBY h a 1") + once("SET s 5") + once("SET s 6 NX") + once("INCREX k UBOUND 5") +
-			"MULTI\nINCR m\nEXPIRE m 60\n" + once("EXEC") + "MGET s k m"
-		const replies = `1 | OK | null | [1 1] | ... | [1 1] | ["5" "1" "1"]`
-		connect(t, cluster, n1).expect(commands, replies)
+		c := connect(t, cluster, n1)
+		for _, command := range []string{"GET k", "INCR k", "EVAL return 0", "WATCH k", "SCAN 0", "KEYS *", "RANDOMKEY", "DBSIZE", "FLUSHALL", "TALLY.ONCE " + newUUIDv7() + " INCR k"} {
+			c.expect(command, tooLow)
+		}
+		c.expect("UNWATCH\nPING\nHELLO\nINFO\nMULTI\nPING\nINCR k\nEXEC", `OK | PONG | ["server" ...] | "# Server..." | OK | QUEUED | `+tooLow+" | -EXECABORT ...")
+		c.expect("READONLY\nGET k", "OK | "+tooLow)
+
+		// Without a leader, n1 cannot know whether the level has risen.
+		cluster.Isolate(n1)
+		c.expect("GET k\nDBSIZE", "null | 0")
+		connect(t, cluster, n1).expect("GET k", "-TRYAGAIN ...")
+		connect(t, cluster, n1).expect("INCR k", "-TRYAGAIN ...")
+		cluster.Heal()
+
 		n3.Configure(func(c *server.Config) { c.HighestLevel = 4 })
 		n3.Restart()
 		cluster.WaitFor("level 4", func() bool {
@@ -470,7 +463,9 @@ func TestOnceAcrossLevels(t *testing.T) {
 			level, _ := n1.Machine().ActiveLevel()
 			return level == 4
 		})
-		connect(t, cluster, n1).expect(commands, replies)
+		connect(t, cluster, n1).expect("INCR k", "1")
+		n1.Restart()
+		connect(t, cluster, n1).expect("GET k", `"1"`)
 	})
 }
 

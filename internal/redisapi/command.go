@@ -17,6 +17,8 @@ type command struct {
 	arguments int
 	extra     bool
 	keys      keyPositions
+	// wholeDatabase marks the commands that read or delete keys without naming them.
+	wholeDatabase bool
 	// anyone means that clients can send the command before AUTH.
 	anyone bool
 
@@ -112,12 +114,12 @@ func commands() map[string]*command {
 		{name: "PTTL", arguments: 1, keys: firstKey, read: timeToLive("PX"), shapeOnly: true},
 		{name: "EXPIRETIME", arguments: 1, keys: firstKey, read: timeToLive("EXAT"), shapeOnly: true},
 		{name: "PEXPIRETIME", arguments: 1, keys: firstKey, read: timeToLive("PXAT"), shapeOnly: true},
-		{name: "SCAN", arguments: 1, extra: true, run: (*pipeline).scan},
-		{name: "KEYS", arguments: 1, run: (*pipeline).listKeys},
-		{name: "DBSIZE", run: (*pipeline).dbsize},
-		{name: "RANDOMKEY", run: (*pipeline).randomKey},
-		{name: "FLUSHDB", extra: true, run: flush(false)},
-		{name: "FLUSHALL", extra: true, run: flush(true)},
+		{name: "SCAN", arguments: 1, extra: true, wholeDatabase: true, run: (*pipeline).scan},
+		{name: "KEYS", arguments: 1, wholeDatabase: true, run: (*pipeline).listKeys},
+		{name: "DBSIZE", wholeDatabase: true, run: (*pipeline).dbsize},
+		{name: "RANDOMKEY", wholeDatabase: true, run: (*pipeline).randomKey},
+		{name: "FLUSHDB", extra: true, wholeDatabase: true, run: flush(false)},
+		{name: "FLUSHALL", extra: true, wholeDatabase: true, run: flush(true)},
 
 		{name: "MULTI", run: (*pipeline).multi, inTransaction: true},
 		{name: "EXEC", run: (*pipeline).exec, inTransaction: true},

@@ -47,7 +47,7 @@ func (c change) expiring(group string, expiry counter.Expiry) change {
 // A hash gets an error, because few programs would notice a reply of 0.
 func replyNotExpired(out []byte, fields int64) []byte {
 	if fields > 0 {
-		return appendError(out, "WRONGTYPE", "hashes expire only from cluster level 4 on, and not for users under rules")
+		return appendError(out, "WRONGTYPE", "users under rules cannot set the expiry of a hash; use a token with role service")
 	}
 	return appendInt(out, 0)
 }

@@ -75,7 +75,7 @@ func inTermsOfRedis(failure *counter.Error) string {
 	case counter.InvalidKey:
 		return strings.Replace(failure.Detail, "the key", "the field", 1)
 	case counter.RevisionMismatch:
-		return "the key exists; a condition that is not met aborts a transaction below cluster level 4, and for users under rules"
+		return "the key exists; for users under rules, a condition that is not met aborts the transaction"
 	case counter.CounterNotFound:
 		return "no such key or field"
 	case counter.OutOfBounds:

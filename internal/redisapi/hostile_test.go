@@ -116,9 +116,9 @@ func (l *leaderless) ReadGroups(ctx context.Context, caller counter.Caller, grou
 // A transaction with a mistake changes nothing, whatever the mistake was.
 func TestMistakesAbortTransactions(t *testing.T) {
 	for _, mistake := range []string{"TALLY.ONCE " + newUUIDv7() + " INCR b", "PING", "SELECT 1", "CLIENT ID", "AUTH x", "HELLO", "READONLY", "MULTI", "NONE", "INCR", "GET a"} {
-		addr, _ := start(t, newMemory())
-		got := dial(t, addr).do("MULTI\nINCR a\n" + mistake + "\nEXEC\nEXISTS a")
-		if !strings.HasPrefix(got, "OK | QUEUED | -ERR ") || !strings.HasSuffix(got, " | -EXECABORT Transaction discarded because of previous errors. | 0") {
+		got := dialUnderRules(t, newMemory()).do("MULTI\nINCR a\n" + mistake + "\nEXEC\nEXISTS a")
+		refused := strings.HasPrefix(got, "OK | QUEUED | -ERR ") || strings.HasPrefix(got, "OK | QUEUED | -NOPERM ")
+		if !refused || !strings.HasSuffix(got, " | -EXECABORT Transaction discarded because of previous errors. | 0") {
 			t.Errorf("%s: %s", mistake, got)
 		}
 	}
@@ -281,9 +281,8 @@ func (p pipes) dial(t *testing.T) *client {
 // with them.
 func TestTransactionsTakeLittleMemory(t *testing.T) {
 	need.Slow(t)
-	addr, _ := start(t, newMemory())
 	for _, command := range []string{"SET key 1" + strings.Repeat(" KEEPTTL", 1900), "HDEL group" + strings.Repeat(" key", 1900)} {
-		c := dial(t, addr)
+		c := dialUnderRules(t, newMemory())
 		c.do("MULTI")
 		before := heap()
 		for range 500 {
@@ -414,8 +413,7 @@ func TestStrangersDoNotReplaceClients(t *testing.T) {
 }
 
 func TestDuplicatesAndReplays(t *testing.T) {
-	addr, _ := start(t, newMemory())
-	c := dial(t, addr)
+	c := dialUnderRules(t, newMemory())
 	id := func() string { return newUUIDv7() }
 	twice := func(command string) string { line := "TALLY.ONCE " + id() + " " + command; return line + "\n" + line }
 	for _, test := range []struct{ commands, want string }{
@@ -636,12 +634,14 @@ func TestStrangersSendFewCommands(t *testing.T) {
 // startForUsers starts a server without a network, whose tokens are the names of rate-limited users.
 // It returns a function that connects, and signs in unless user is "".
 func startForUsers(t *testing.T) (connect func(user string) *client) {
-	listener := make(pipes)
+	listener, ruled := make(pipes), underRules(t, allowAll)
 	start(t, newMemory(), func(c *redisapi.Config) {
 		_ = c.Listener.Close()
 		c.Listener = listener
 		c.Authenticate = func(token string) (identity.Principal, error) {
-			return identity.Principal{User: token, Role: identity.RoleUser, Limited: true}, nil
+			user := ruled
+			user.User, user.Limited = token, true
+			return user, nil
 		}
 	})
 	return func(user string) *client {

@@ -79,7 +79,7 @@ func (w *watches) observe(found []counter.Reading) {
 }
 
 func (p *pipeline) watch(groups []string) error {
-	if err := p.choose(&request{}, "WATCH"); err != nil {
+	if err := p.server.service.CheckTransaction(&p.caller); err != nil {
 		return err
 	}
 	found, err := p.readGroups(groups, plainField(nil))

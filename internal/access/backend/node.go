@@ -29,7 +29,7 @@ type Node interface {
 	Ranking(ctx context.Context, caller counter.Caller, name string, q counter.RankQuery, stale bool) (counter.RankPage, error)
 	Query(ctx context.Context, caller counter.Caller, parts []query.Part, stale bool) (query.Reply, error)
 	RankingStamps() query.Stamps
-	CanTransact(ctx context.Context) (bool, error)
+	CanTransact(ctx context.Context, stale bool) (bool, error)
 	Transact(ctx context.Context, t *draft.Transaction) ([]byte, error)
 	CountKeys(ctx context.Context, stale bool) ([counter.RedisDatabases]counter.KeyCount, error)
 }
