@@ -93,6 +93,9 @@ func TestJudge(t *testing.T) {
 		"a replaced endpoint": {[]change{answers("n1", "c"), answers("n2", "d"), func(f *health.Facts) {
 			f.Views[1].Cluster.Restore, f.Views[1].Cluster.NotReady = counter.RestoreReplaced, "why; what to do"
 		}}, "cluster_replaced!"},
+		"its settings name another cluster": {[]change{func(f *health.Facts) {
+			f.Cluster.Reason, f.Cluster.NotReady = counter.ReasonWrongCluster, "why; what to do"
+		}, symptoms("n1", counter.Symptoms{NotReady: "why; what to do"})}, "different_clusters!"},
 		"two clusters":          {[]change{silent(2), answers("n1", "c"), answers("n2", ""), answers("n3", "d")}, "different_clusters! member_unreachable"},
 		"behind":                {[]change{behind(10_001), symptoms("n3", counter.Symptoms{NotReady: "catching up"})}, "member_behind"},
 		"far behind":            {[]change{behind(1_000_001)}, "member_behind!"},

@@ -28,12 +28,11 @@ func DifferentClusters(views []View) string {
 // CompareClusters is the next step after DifferentClusters.
 const CompareClusters = "find out which one has your data by running this for each: tally status --endpoints ADDRESS"
 
-// clusters reports the first node that serves no clients because of a restore, which also explains why
-// the endpoints belong to different clusters.
+// clusters reports the first node that serves no clients because of another cluster, which also explains
+// why the endpoints belong to different clusters.
 func (j *judge) clusters() {
-	codes := map[counter.RestoreState]string{counter.RestoreWaiting: "restore_waiting", counter.RestoreReplaced: "cluster_replaced"}
 	for _, view := range slices.Concat([]View{{Cluster: j.Cluster}}, j.Views) {
-		if code, found := codes[view.Cluster.Restore]; found {
+		if code := otherClusterCode(view.Cluster); code != "" {
 			text, next, _ := strings.Cut(view.Cluster.NotReady, "; ")
 			j.critical(code, text, next)
 			return
@@ -42,6 +41,20 @@ func (j *judge) clusters() {
 	if text := DifferentClusters(j.Views); text != "" {
 		j.critical("different_clusters", text, CompareClusters)
 	}
+}
+
+// otherClusterCode returns the code of the finding for a node that serves no clients because of another
+// cluster, or "".
+func otherClusterCode(cluster counter.Cluster) string {
+	switch {
+	case cluster.Restore == counter.RestoreWaiting:
+		return "restore_waiting"
+	case cluster.Restore == counter.RestoreReplaced:
+		return "cluster_replaced"
+	case cluster.Reason == counter.ReasonWrongCluster:
+		return "different_clusters"
+	}
+	return ""
 }
 
 // tooOld returns the reason of a node that refuses the version of another, or "". It says what to do, and
@@ -58,7 +71,7 @@ func (j *judge) tooOld() string {
 // members judges the quorum, and then each member.
 func (j *judge) members() {
 	cluster := j.Cluster
-	if cluster.Restore != "" {
+	if otherClusterCode(cluster) != "" {
 		return // advice to start or repair the members of this cluster would be wrong
 	}
 	unlinked := j.links()
