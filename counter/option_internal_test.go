@@ -70,6 +70,7 @@ func TestNewOptionsNeedALevel(t *testing.T) {
 		5: {"tiebreak", "keep", "counters"},
 		6: {"id"},
 		7: {"modRevision"},
+		8: nil,
 	}
 	got := map[uint8][]string{}
 	for _, p := range optionsOf(new(Operation), true) {

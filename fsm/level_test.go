@@ -47,6 +47,7 @@ func TestNewKindsNeedALevel(t *testing.T) {
 		5: {},
 		6: {counter.Once},
 		7: {counter.Require},
+		8: {},
 	}
 	for level, kinds := range released {
 		for _, kind := range kinds {
