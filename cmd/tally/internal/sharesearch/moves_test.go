@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/gomodule/redigo/redis"
 
@@ -69,8 +70,8 @@ func command(p promise, text string) move {
 	return move{name: text, promise: p, send: func(c *caller, _ *book) response { return c.commands(text) }}.owed(withoutShares)
 }
 
-// ceiling is the bound of increases. All sales have the bound 0.
-const ceiling = 2
+// ceiling is the bound of increases, which three moves must be able to cross. All sales have the bound 0.
+const ceiling = 1
 
 func sold(k *book, _ response) error {
 	k.add(a, -1)
@@ -87,7 +88,7 @@ func counterMoves() []move {
 	once.send = func(c *caller, _ *book) response { return c.batch(`"op":"once","ttl":"1h","id":"` + c.newName() + `"`) }
 	return []move{
 		batch(adds(a, 1), `"op":"increase","counters":{"value":1}`).owed(always),
-		batch(stocked, `"op":"increase","counters":{"value":1},"max":2`),
+		batch(stocked, `"op":"increase","counters":{"value":1},"max":1`),
 		batch(sold, `"op":"decrease","counters":{"value":1},"min":0`).when(isStock),
 		batch(sets(a, 0), `"op":"set","counters":{"value":0}`).owed(withoutShares),
 		batch(sets(a, 1), `"op":"set","counters":{"value":1}`).owed(func(k *book) bool { // a correction of a total
@@ -154,6 +155,23 @@ func confirm(h int, settles bool) move {
 	return m
 }
 
+// outliveDeadline makes a move that confirms a short hold, and then waits until its deadline has passed.
+func outliveDeadline() move {
+	m := batch(func(k *book, _ response) error {
+		if err := k.hold(0, 1, a); err != nil {
+			return err
+		}
+		return k.confirm(0, true)
+	}, `"op":"increase","counters":{"value":1},"hold":"first","ttl":"1s"`, `"op":"confirm","hold":"first"`)
+	send := m.send
+	m.name += ", and a wait"
+	m.send = func(c *caller, k *book) response {
+		defer time.Sleep(2 * time.Second) // in virtual time
+		return send(c, k)
+	}
+	return m
+}
+
 func holdMoves() []move {
 	holds := func(h int, amount int64, counters ...int) promise {
 		return func(k *book, _ response) error { return k.hold(h, amount, counters...) }
@@ -169,6 +187,7 @@ func holdMoves() []move {
 		batch(holds(0, 1, a, b), `"op":"increase","counters":{"value":1,"b":1},"hold":"first","ttl":"1h"`),
 		batch(reserved, `"op":"decrease","counters":{"value":1},"min":0,"hold":"second","ttl":"1h"`).when(isStock),
 		confirm(0, false), confirm(0, true), confirm(1, false), release(0), release(1).variant(),
+		outliveDeadline(),
 	}
 }
 
@@ -210,7 +229,7 @@ func redisMoves() []move {
 		command(nothing, "MOVE GROUP 1; SELECT 1; MOVE GROUP 0; SELECT 0"),
 		command(just(func(k *book) { k.delete(a, b); k.set(a, 1) }), "SET GROUPx 1; RENAME GROUPx GROUP").owed(always),
 		command(taken, "GETEX GROUP PXAT 1").when(isPlain),
-		command(ifApplied(stocked), "INCREX GROUP UBOUND 2").when(isNoHash),
+		command(ifApplied(stocked), "INCREX GROUP UBOUND 1").when(isNoHash),
 		command(replaces(0), "GETSET GROUP 0").when(isNoHash),
 		command(ifApplied(replaces(1)), "SETNX GROUP 1"),
 		command(ifApplied(replaces(1)), "MSETNX GROUP 1"),
