@@ -81,7 +81,7 @@ func inTermsOfRedis(failure *counter.Error) string {
 	case counter.OutOfBounds:
 		return fmt.Sprintf("the value is %d, and the change would cross a bound", failure.Value)
 	case counter.CounterInUse:
-		return "a value includes open holds or contributions, with which this command would give a wrong number; nothing was changed; increment or decrement the value instead, or wait until its holds have ended; to discard them all, delete the whole key and set it in one MULTI"
+		return "a value includes open holds or contributions, with which this command would give a wrong number; nothing was changed; wait until its holds have ended, or in place of a SET, add the difference; to discard all holds and contributions, delete the whole key and set it in one MULTI"
 	case counter.StateFull:
 		if failure.Reason == counter.ReasonQuota { // a quota's error suits Redis as it is
 			return failure.Detail

@@ -18,7 +18,7 @@ func TestSetRespectsHoldsAndContributions(t *testing.T) {
 			t.Fatal(reply)
 		}
 		conn := connect(t, c, follower(c))
-		const inUse = "a value includes open holds or contributions...in one MULTI"
+		const inUse = "a value includes open holds or contributions...in place of a SET, add the difference...in one MULTI"
 		for _, command := range []string{"SET seats 30", "GETSET seats 30", "SET likes 0", "SET likes 0 KEEPTTL", "HSET poll no 0 yes 0", "MSET new 1 seats 30",
 			"SET seats 3", "SET likes 2", "GETDEL seats", "RENAME seats new", "RENAMENX likes new", "COPY poll new", "MOVE seats 1", "INCREX seats BYINT -1 LBOUND 0"} {
 			conn.expect(command, "-ERR "+inUse)
