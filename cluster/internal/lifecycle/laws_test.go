@@ -16,7 +16,8 @@ type book struct {
 	// must has the clusters that each cluster was certainly meant to replace. may adds those that it has
 	// learned of in other ways, such as from the cluster from which it was recovered.
 	must, may [32]clusterSet
-	named     [32][]string // the addresses in the settings of each restore
+	source    [32]clusterSet // the cluster from which the data of each restore came
+	named     [32][]string   // the addresses in the settings of each restore
 	problem   string
 }
 
@@ -28,10 +29,18 @@ func (b *book) fail(format string, arguments ...any) {
 
 func (w *world) noteSetAside(i int) { w.book.lay[i] |= 1 << w.machines[i].cluster }
 
-func (w *world) noteJoin(i, cluster int) { w.book.must[cluster] |= w.book.lay[i] }
+// noteJoin counts the former clusters of a machine that the restore has named, and otherwise only the source.
+func (w *world) noteJoin(i, cluster int) {
+	b := &w.book
+	if b.may[cluster] |= b.lay[i]; slices.Contains(b.named[cluster], w.machines[i].address) {
+		b.must[cluster] |= b.lay[i]
+	}
+	b.must[cluster] |= b.lay[i] & b.source[cluster]
+}
 
-func (w *world) noteRestore(i, cluster int) {
+func (w *world) noteRestore(i, cluster, source int) {
 	b, m := &w.book, &w.machines[i]
+	b.source[cluster] = 1 << source
 	w.noteSetAside(i)
 	b.must[cluster], b.may[cluster], b.named[cluster] = b.lay[i], b.must[m.cluster]|b.may[m.cluster], m.named()
 	for k := range w.machines {

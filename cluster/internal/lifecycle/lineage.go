@@ -27,8 +27,10 @@ func FirstRecord(f Facts, stored *Record, former []string, joining, restoredAlon
 	} else if f.isRestored() && !d.isNewlyRestored() && !restoredAlone {
 		d.next.Record.Lineage.Named = f.listed()
 	}
-	if stored == nil || !f.hasData() || d.isNewlyRestored() {
-		d.next.Record.Lineage = merge(d.next.Record.Lineage, message.Lineage{Proven: former})
+	if record := &d.next.Record; d.isNewlyRestored() || f.Peers != nil && f.Peers.Restores && !f.hasData() {
+		record.Lineage = merge(record.Lineage, message.Lineage{Proven: former})
+	} else if stored == nil || !f.hasData() {
+		record.Former = former
 	}
 	return d.next.Record
 }
@@ -73,7 +75,11 @@ func (d *decision) learnLineage() {
 		*lineage = merge(*lineage, news)
 	}
 	members := slices.DeleteFunc(d.otherMembers(), func(address string) bool { return !slices.Contains(lineage.Named, address) })
-	*lineage = merge(*lineage, message.Lineage{Answered: members})
+	// A machine may also move here from an unrelated cluster, which must keep serving.
+	former := slices.DeleteFunc(slices.Clone(d.next.Record.Former), func(cluster string) bool {
+		return cluster != lineage.Source && !slices.Contains(lineage.Named, d.PeerAddr)
+	})
+	*lineage = merge(*lineage, message.Lineage{Answered: members, Proven: former})
 }
 
 // evidence keeps law 2. It says why this cluster was meant to replace that of another node, or returns 0.

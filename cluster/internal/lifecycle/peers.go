@@ -12,7 +12,7 @@ import (
 	"tally/counter"
 )
 
-const splitAdvice = "correct --peers, or keep the data of one cluster and empty the volumes of the other"
+const splitAdvice = "correct --peers, or keep the data of one cluster and empty the volumes of the other, and start its nodes again"
 
 // hasPlace reports whether this node has a leader, and the vote that --peers gives it.
 func (d *decision) hasPlace() bool {

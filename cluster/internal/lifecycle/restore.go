@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -112,8 +113,10 @@ func (d *decision) listenForSuccessor() {
 		if news == nil {
 			continue
 		}
-		// Hearsay does not renew what this node tells the others, unless it has nothing better.
-		if isStale := d.Now.Sub(d.next.newsAt) >= d.Deadlines.Scale(successorNews); isStale || news.Hops <= d.next.successor.Hops {
+		// Hearsay does not renew what this node tells the others, unless it has nothing better. The order of
+		// the IDs keeps the message the same while several nodes claim.
+		isBetter := cmp.Or(cmp.Compare(news.Hops, d.next.successor.Hops), cmp.Compare(news.ID, d.next.successor.ID)) <= 0
+		if isBetter || d.Now.Sub(d.next.newsAt) >= d.Deadlines.Scale(successorNews) {
 			d.next.successor, d.next.newsAt = *news, d.Now
 		}
 		d.next.successorAt = d.Now

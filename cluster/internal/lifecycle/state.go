@@ -28,7 +28,9 @@ type Record struct {
 	Heard     []OldNode `json:"heard,omitempty"`
 	WaitEnded bool      `json:"waitEnded,omitempty"`
 	// Foreign has the addresses in the settings at which another cluster was the last to answer.
-	Foreign []string        `json:"foreign,omitempty"`
+	Foreign []string `json:"foreign,omitempty"`
+	// Former has the clusters whose data was set aside in this node's directory before it joined its own.
+	Former  []string        `json:"former,omitempty"`
 	Lineage message.Lineage `json:"lineage,omitzero"`
 }
 

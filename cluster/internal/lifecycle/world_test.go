@@ -461,14 +461,14 @@ func (w *world) setAside(i int) {
 // beginCluster restores the backup of production on a machine, or recovers its data, and starts its node.
 func (w *world) beginCluster(i int, recovers bool, skew time.Duration) {
 	m := &w.machines[i]
-	record := lifecycle.Restored(clusterIDs[production])
+	record, source := lifecycle.Restored(clusterIDs[production]), production
 	if recovers {
-		record = lifecycle.Recovered(clusterIDs[m.cluster], *m.record)
+		record, source = lifecycle.Recovered(clusterIDs[m.cluster], *m.record), m.cluster
 	} else {
 		w.setAside(i)
 	}
 	w.clusters++
-	w.noteRestore(i, w.clusters)
+	w.noteRestore(i, w.clusters, source)
 	w.newIncarnation(m)
 	m.record, m.raftLog = &record, raftLog{
 		cluster: w.clusters, index: uint64(w.now.Add(skew).UnixMicro()), known: []string{m.id}, admitted: []string{m.incarnation},

@@ -31,8 +31,8 @@ const (
 	firstLookMax = 500 * time.Millisecond
 	// lifeLogInterval is how often a node logs what it waits for, if only the details change.
 	lifeLogInterval = 5 * time.Second
-	// callsMax bounds the calls of one round: without TLS, anybody can call.
-	callsMax = 256
+	// CallsMax bounds the calls of one round: without TLS, anybody can call.
+	CallsMax = 256
 )
 
 // Life runs the package lifecycle for one node: it probes, decides, saves, publishes and acts. It alone
@@ -51,8 +51,9 @@ type Life struct {
 	Install func(*raft.InstallSnapshotRequest, io.Reader) error
 	// Changed is called when the node begins or ends to refuse clients, or gives another reason for it.
 	Changed func()
+	// Calls has room for CallsMax answers. Calls may arrive before Begin.
+	Calls chan lifecycle.Answer
 
-	calls     chan lifecycle.Answer
 	firstLook context.Context
 	looked    context.CancelFunc
 
@@ -62,9 +63,8 @@ type Life struct {
 	loggedAt time.Time
 }
 
-// Begin publishes the node's first state. It must precede Run, and any request or call.
+// Begin publishes the node's first state. It must precede Run, and any request.
 func (l *Life) Begin() error {
-	l.calls = make(chan lifecycle.Answer, callsMax)
 	l.firstLook, l.looked = context.WithTimeout(l.Raft.Tasks.Ctx, l.Raft.Deadlines.Scale(firstLookMax))
 	l.facts = lifecycle.Facts{Intent: l.Intent}
 	l.observe()
@@ -85,7 +85,7 @@ func (l *Life) AwaitFirstLook() { <-l.firstLook.Done() }
 // answer only makes the node decide again.
 func (l *Life) Called(call lifecycle.Answer) {
 	select {
-	case l.calls <- call:
+	case l.Calls <- call:
 	default:
 	}
 }
@@ -132,7 +132,7 @@ func (l *Life) round(ctx context.Context) error {
 			f.Hellos = append(f.Hellos, a)
 		case a := <-statuses:
 			f.Statuses = append(f.Statuses, a)
-		case a := <-l.calls:
+		case a := <-l.Calls:
 			l.addCall(a)
 		}
 		if _, err := l.decide(); err != nil {
@@ -163,7 +163,7 @@ func (l *Life) askHello(ctx context.Context, address string, answers chan<- life
 }
 
 func (l *Life) addCall(call lifecycle.Answer) {
-	if len(l.facts.Calls) < callsMax {
+	if len(l.facts.Calls) < CallsMax {
 		l.facts.Calls = append(l.facts.Calls, call)
 	}
 }
@@ -205,7 +205,7 @@ func (l *Life) pause(ctx context.Context) error {
 			return nil
 		case <-time.After(pause - time.Since(began)):
 			return nil
-		case call := <-l.calls:
+		case call := <-l.Calls:
 			l.facts.Calls = []lifecycle.Answer{call}
 		}
 		if _, err := l.decide(); err != nil {
