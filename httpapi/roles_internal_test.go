@@ -59,7 +59,7 @@ func leastRole(action identity.Action) string {
 }
 
 func TestRoleTableIsDocumented(t *testing.T) {
-	data, err := os.ReadFile("../docs/using/permissions.md")
+	data, err := os.ReadFile("../docs/using/access.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,11 +74,11 @@ func TestRoleTableIsDocumented(t *testing.T) {
 		}
 		line += "\n"
 		if !strings.Contains(text, line) {
-			t.Errorf("docs/using/permissions.md lacks %s", line)
+			t.Errorf("docs/using/access.md lacks %s", line)
 		}
 		lines++
 	}
 	if got := strings.Count(text, "\n| ") - 1; got != lines { // without the header
-		t.Errorf("docs/using/permissions.md has %d lines of roles, there are %d", got, lines)
+		t.Errorf("docs/using/access.md has %d lines of roles, there are %d", got, lines)
 	}
 }

@@ -338,7 +338,7 @@ func (s *stage) tryRedis(c *clustertest.Cluster, token string) {
 // manual. Her token has every claim that could widen them.
 func TestUserChangesOnlyItsOwn(t *testing.T) {
 	need.Slow(t)
-	rules := manual.Blocks(t, "../docs/using/rules.md", "Rules for users", "yaml")[0]
+	rules := manual.Blocks(t, "../docs/using/access.md", "Write rules for users", "yaml")[0]
 	// Contributions may also create counters here, which gives the user more to try.
 	rules = regexp.MustCompile(`(contribute\].*), existing: true`).ReplaceAllString(rules, "$1")
 	dir := t.TempDir()

@@ -38,7 +38,7 @@ type site struct {
 
 func onSite(t *testing.T, nodes int, configure func(*server.Config), scenario func(t *testing.T, s site)) {
 	t.Helper()
-	rules := manual.Blocks(t, "../docs/using/visitors.md", "Set it up", "yaml")[0]
+	rules := manual.Blocks(t, "../docs/using/access.md", "Let visitors in without accounts", "yaml")[0]
 	file, secret := filepath.Join(t.TempDir(), "rules.yaml"), secretFile(t)
 	if err := os.WriteFile(file, []byte(strings.ReplaceAll(rules, "post:", "live:")), 0o600); err != nil {
 		t.Fatal(err)
