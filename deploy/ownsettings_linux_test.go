@@ -10,11 +10,11 @@ import (
 	"tally/internal/testkit/manual"
 )
 
-const proxyReference = "../docs/reference/proxies.md"
+const proxyPage = "../docs/operating/proxies.md"
 
 // In a location, the same "if" would turn off the cache and the retries of streams.
 func TestNginxCachesAndRetriesWithTheManualsCondition(t *testing.T) {
-	condition := manual.Blocks(t, proxyReference, "Conditions", "nginx")[0]
+	condition := manual.Blocks(t, proxyPage, "Where can I use `if`?", "nginx")[0]
 	f := editedNginxWithFakeNodes(t, []string{"gzip on;", "gzip on; " + condition}, http.StatusServiceUnavailable, http.StatusOK, http.StatusOK)
 	f.url = "http://staging.example.org" // only the Host header, because visitors always dial the proxy
 	f.wantReadsServed()
@@ -39,7 +39,7 @@ func TestNginxRetriesReadsBehindTheManualsSecondNginx(t *testing.T) {
 	f, settings := startFakeNodes(t, http.StatusServiceUnavailable, http.StatusOK, http.StatusOK)
 	address := f.node.HTTPAddr // reserved, and unused
 	second := fmt.Sprintf("server { listen %s; location / { proxy_pass http://%s; %s } }",
-		address, f.addresses[0], manual.Blocks(t, proxyReference, "A second nginx", "nginx")[0])
+		address, f.addresses[0], manual.Blocks(t, proxyPage, "What if each node has its own nginx?", "nginx")[0])
 	settings = strings.ReplaceAll(settings, f.addresses[0], address)
 	f.startNginxFrom(f.write("nodes.conf", settings), "    server {", second+" server {")
 	f.awaitProxy()
