@@ -14,8 +14,7 @@ import (
 )
 
 const (
-	planningPage   = "docs/operating/planning.md"
-	tuningPage     = "docs/operating/tuning.md"
+	sizingPage     = "docs/operating/sizing.md"
 	benchmarksPage = "docs/reference/benchmarks.md"
 	alertRules     = "deploy/prometheus/alerts.yaml"
 
@@ -85,8 +84,8 @@ func constantIn(t *testing.T, file, expression string) float64 {
 
 func TestPlannedMemoryRaisesNoAlert(t *testing.T) {
 	shareMax := constantIn(t, alertRules, "(tally_cluster_state_max_bytes > 0)) > %")
-	example := tableIn(t, planningPage, "quantity")
-	containers := tableIn(t, tuningPage, "expected state")
+	example := tableIn(t, sizingPage, "quantity")
+	containers := tableIn(t, sizingPage, "expected state")
 	containers[example["size of the state"][0]] = example["container memory"]
 
 	defaults := settings{Node: server.Default()}
@@ -101,14 +100,14 @@ func TestPlannedMemoryRaisesNoAlert(t *testing.T) {
 func TestPlannedMachineFollowsFromDefaults(t *testing.T) {
 	const defaultSize, factor = 1, 2 // columns of the table of disk space
 	defaults := server.Default()
-	example, disk := tableIn(t, planningPage, "quantity"), tableIn(t, planningPage, "purpose")
+	example, disk := tableIn(t, sizingPage, "quantity"), tableIn(t, sizingPage, "purpose")
 
 	groups := example.figure(t, "groups", 0)
 	groupBytes := tableIn(t, benchmarksPage, "entry").figure(t, "a group with one counter", 0)
 	writeSeconds := tableIn(t, benchmarksPage, "how a write is sent").figure(t, "in its own request", 0)
 
 	snapshots := constantIn(t, "internal/replication/storage/snapshotfiles.go", "snapshotsRetained = %") + 1 // one is being written
-	logs := tableIn(t, tuningPage, "situation").figure(t, "while a follower receives a snapshot", 0)
+	logs := tableIn(t, sizingPage, "situation").figure(t, "while a follower receives a snapshot", 0)
 	reserves := constantIn(t, alertRules, "% * tally_cluster_disk_reserve_bytes")
 	snapshotBytes := groups * example.figure(t, "snapshot size per group", 0)
 	diskBytes := snapshots*snapshotBytes + logs*float64(defaults.LogBytesMax) + reserves*float64(defaults.DiskReserveBytes) +
@@ -132,7 +131,7 @@ func TestPlannedMachineFollowsFromDefaults(t *testing.T) {
 		{disk, "history", defaultSize, float64(defaults.HistoryBytesMax)},
 	} {
 		if got := c.table.figure(t, c.row, c.column); got != c.want {
-			t.Errorf("%s has %v in the row %q, want %v", planningPage, got, c.row, c.want)
+			t.Errorf("%s has %v in the row %q, want %v", sizingPage, got, c.row, c.want)
 		}
 	}
 }
