@@ -24,10 +24,7 @@ import (
 
 // These tests run the Python client against real nodes. Those with scripted nodes are in sdk/python/tests.
 
-const (
-	pythonPage      = "../sdk/python/README.md"
-	pythonReference = "reference/python-client.md"
-)
+const pythonPage = "using/python.md"
 
 // python returns the arguments that run a program with the client of this checkout.
 func python(program string) []string {
@@ -59,9 +56,15 @@ func lastVersion(t *testing.T, file, pattern string) (version []int) {
 	return version
 }
 
+// TestPythonReadmeQuotesTheManual checks that the package's front page shows only code that
+// TestPythonExamples runs.
+func TestPythonReadmeQuotesTheManual(t *testing.T) {
+	recipetest.CheckQuotes(t, "../sdk/python/README.md", "python", pythonPage)
+}
+
 func TestPythonExamples(t *testing.T) {
 	need.Program(t, "asyncio-python")
-	examples := strings.Join(slices.Concat(manual.Blocks(t, pythonPage, "", "python"), manual.Blocks(t, pythonReference, "", "python")), "")
+	examples := strings.Join(manual.Blocks(t, pythonPage, "", "python"), "")
 	var want string
 	for _, comment := range regexp.MustCompile(`(?m)^print\(.*  # (.*)$`).FindAllStringSubmatch(examples, -1) {
 		want += comment[1] + "\n"

@@ -63,7 +63,7 @@ func TestSocketAsInTheManual(t *testing.T) {
 }
 
 func playConversation(t *testing.T, heading string, configure func(*server.Config)) {
-	conversation := strings.TrimSpace(manual.Blocks(t, "../docs/using/socket.md", heading, "socket")[0])
+	conversation := strings.TrimSpace(manual.Blocks(t, "../docs/reference/websocket.md", heading, "socket")[0])
 	varying := regexp.MustCompile(`("revision"|"modRevision"|"cursor"|cluster"):("[^"]+"|[1-9][0-9]*)`)
 	onOneNode(t, configure, func(t *testing.T, _ *clustertest.Cluster, n *clustertest.Node, a *api) {
 		c := pipePort(t, a.handler, 0).connect()

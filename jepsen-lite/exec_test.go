@@ -17,7 +17,7 @@ import (
 func TestExec(t *testing.T) {
 	need.Program(t, "python3")
 	program, node := build(t, "jepsen,productlimits")
-	blocks := manual.Blocks(t, "../docs/using/break-it.md", "Test your program", "python")
+	blocks := manual.Blocks(t, "../docs/using/testing.md", "Test your program", "python")
 	mended := strings.Replace(blocks[0], "    headers = {}\n", blocks[1], 1)
 	hanging := strings.ReplaceAll(mended, "42", "1") + "time.sleep(600)\n"
 	late := "import time; time.sleep(2)\n" + strings.ReplaceAll(blocks[0], "42", "1")

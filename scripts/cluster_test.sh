@@ -268,7 +268,7 @@ readme() {
         esac ;;
       *) await "the manual promises: $line" has_printed "$line" ;;
     esac
-  done < <(code_in README.md Walk-through console && code_in docs/using/local-cluster.md "" console)
+  done < <(code_in README.md Walk-through console && code_in docs/using/testing.md "" console)
   [ -s "$work/out" ] || fail "the manual has no commands"
 }
 

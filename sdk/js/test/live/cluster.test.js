@@ -163,8 +163,9 @@ describe('a live cluster', skipFor(missingForCluster()), () => {
     assert.deepEqual((await client(t).getGroupCounters({ groupID: 'limited' })).data.counters, { a: 20 })
   })
 
-  test('the examples of the README', async () => {
-    const examples = ['docs/using/original-api.md', 'sdk/js/README.md'].flatMap((page) => codeIn(page, 'js'))
+  test('the examples of the manual and the README', async () => {
+    const examples = [...codeIn('docs/using/tencent.md', 'js'), ...['A first program', 'Calls'].flatMap((heading) => codeIn('docs/using/javascript.md', 'js', heading))]
+    assert.deepEqual(codeIn('sdk/js/README.md', 'js'), [examples[1]])
     const outputs = await Promise.all(examples.map(async (example) => {
       let code = example
       cluster.endpoints.forEach((url, i) => (code = code.replace(`http://127.0.0.1:${8101 + i}`, url)))

@@ -1,4 +1,4 @@
-// The HTML elements in Chromium: on a local cluster, and on the server of docs/using/one-server.md.
+// The HTML elements in Chromium: on a local cluster, and on the server of docs/using/tutorial.md.
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -35,7 +35,7 @@ test('the like button on a local cluster', skipFor(missingForBrowser()), async (
   const set = (group, counters) => fetch(`${cluster.nodes.n1}/v1/groups/${group}/counters`,
     { method: 'PUT', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify({ counters }) })
   await set('room', { likes: 13, views: 12345 })
-  const [html] = codeIn('docs/using/elements.md', 'html', 'Try it on your machine').map((code) => code.replace('http://127.0.0.1:8102', cluster.nodes.n1))
+  const [html] = codeIn('docs/using/javascript.md', 'html', 'Try it on your machine').map((code) => code.replace('http://127.0.0.1:8102', cluster.nodes.n1))
   const site = await serve(t, { '/': `${html}<tally-count group="room" counter="views"></tally-count><tally-like group="new" label="Clap"></tally-like><tally-count group="my post" counter="views"></tally-count>` })
   const newVisitor = await startBrowser(t)
   const [ann, bob] = [await newVisitor(), await newVisitor()]
@@ -67,10 +67,10 @@ test('the like button on a local cluster', skipFor(missingForBrowser()), async (
 
 test('from an empty server to likes, and back from its backup', skipFor(missingForBrowser()), async (t) => {
   const server = await OneServer.prepare(t)
-  const [start, backUp, build, restore] = [
-    '2. Start the node and HTTPS', '3. Back up every night', "5. Create the counters in the site's build", 'If the server is lost',
-  ].map((heading) => codeIn('docs/using/one-server.md', 'sh', heading)[0])
-  const [tags] = codeIn('docs/using/one-server.md', 'html').map((code) => server.local(code))
+  const [start, backUp, publish, build, restore] = [
+    '7. Start the node and HTTPS', '8. Back up every night', '9. Publish the page', "Create the counters in the site's build", 'If the server is lost',
+  ].map((heading) => codeIn('docs/using/tutorial.md', 'sh', heading)[0])
+  const [tags] = codeIn('docs/using/tutorial.md', 'html').map((code) => server.local(code))
   const posts = Array.from({ length: 50 }, (_, i) => `<p><tally-like group=post:müll-${i}></tally-like> likes`).join('')
   const pages = { '/': `<p>${tags}<p>The end`, '/all': tags + posts, '/new': tags.replaceAll('hello', 'new') }
   const site = await serve(t, pages)
@@ -80,6 +80,7 @@ test('from an empty server to likes, and back from its backup', skipFor(missingF
   const settings = await server.run('cat /etc/tally/backup.env')
   await server.run(backUp)
   assert.equal(await server.run('cat /etc/tally/backup.env'), settings, 'repeating the step has replaced the password')
+  assert.equal(await server.run(`{ ${publish}} >/dev/null; tally get live:1 open`), '1')
   server.write('public/index.html', pages['/all'])
   await server.run(`TALLY_TOKEN=${token}\n${build}`)
   const slug = 'я'.repeat(70)

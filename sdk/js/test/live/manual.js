@@ -1,4 +1,4 @@
-// Follows docs/using/like-button.md, and reads the code of other pages.
+// Follows docs/using/tutorial.md, and reads the code of other pages.
 
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -52,7 +52,7 @@ export async function startManualsNode(t, moreRules = '') {
   const cwd = mkdtempSync(path.join(os.tmpdir(), 'tally-manual-'))
   const env = { ...Object.fromEntries(Object.entries(environment).filter(([name]) => !name.startsWith('TALLY_'))), PATH: `${cwd}${path.delimiter}${process.env.PATH}` }
   const run = async (/** @type {string} */ commands) => (await promisify(execFile)('bash', ['-euc', commands], { cwd, env })).stdout.trim()
-  const [serve, create] = codeIn('docs/using/like-button.md', 'sh').map((commands) =>
+  const [serve, create] = codeIn('docs/using/tutorial.md', 'sh').map((commands) =>
     commands.replace(':8001', `:${environment.TALLY_HTTP_PORT}`).replace(':9001', `:${environment.TALLY_PEER_PORT}`))
   await promisify(execFile)('go', ['build', '-o', cwd, './cmd/tally'], { cwd: root })
 

@@ -1,4 +1,4 @@
-// Runs the commands of docs/using/one-server.md in a directory, with the real tally, Caddy and restic.
+// Runs the server's commands of docs/using/tutorial.md in a directory, with the real tally, Caddy and restic.
 // Only systemd and the user tally are imitated.
 
 import { execFile, execFileSync } from 'node:child_process'

@@ -1,4 +1,4 @@
-// The manual's like button and blog, bundled with React, in a real browser and with a real node.
+// The manual's like button, live stream and blog, bundled with React, in a real browser and with a real node.
 
 import { build } from 'esbuild'
 import assert from 'node:assert/strict'
@@ -45,7 +45,7 @@ async function serve(t, contents) {
 }
 
 test('the like button of the manual', skipFor(missingForBrowser()), async (t) => {
-  const [like] = codeIn('docs/using/like-button.md', 'jsx', '3. Create the page')
+  const [like] = codeIn('docs/using/tutorial.md', 'jsx', '3. Create the page')
   const node = await startManualsNode(t)
   const service = connect(node.url, { token: node.token })
   t.after(() => service.destroy())
@@ -101,8 +101,31 @@ test('the like button of the manual', skipFor(missingForBrowser()), async (t) =>
   })
 })
 
+test('the live stream of the manual', skipFor(missingForBrowser()), async (t) => {
+  const code = (/** @type {string} */ language) => codeIn('docs/using/tutorial.md', language, '5. Add viewers and an end')
+  const [rules] = code('yaml')
+  assert.ok(codeIn('docs/using/tutorial.md', 'sh', '7. Start the node and HTTPS')[0].includes(rules), 'the server has other rules')
+  const node = await startManualsNode(t, rules)
+  const [begin, end] = code('sh').map((commands) => commands.replace('127.0.0.1:8001', node.url))
+  await node.run(begin)
+  const address = await serve(t, `${code('jsx')[0].replace('http://127.0.0.1:8001', node.url)}
+    import { StrictMode } from 'react'
+    import { createRoot } from 'react-dom/client'
+    createRoot(document.querySelector('main')).render(<StrictMode><Stream /></StrictMode>)`)
+  const browser = await launch()
+  t.after(() => browser.close())
+  const [ann, bob] = [await browser.newPage(), await browser.newPage()] // each has its own storage
+  await Promise.all([ann.goto(address), bob.goto(address)])
+
+  await ann.getByText('Viewers: 2').waitFor()
+  await ann.getByRole('button').click()
+  await bob.getByText('♡ 1').waitFor()
+  await node.run(begin + end) // the first block sets the variables
+  for (const page of [ann, bob]) await page.getByText('The stream has ended. Likes: 1').waitFor()
+})
+
 test('the blog of the manual', skipFor(missingForBrowser()), async (t) => {
-  const code = (/** @type {string} */ language) => codeIn('docs/using/like-button.md', language, 'Add views, claps and a ranking')[0]
+  const code = (/** @type {string} */ language) => codeIn('docs/using/tutorial.md', language, 'Add views, claps and a ranking')[0]
   const node = await startManualsNode(t, code('yaml'))
   await node.run(code('sh').replace('127.0.0.1:8001', node.url))
   const blog = readFileSync(new URL('../../../../examples/react/App.jsx', import.meta.url), 'utf8')

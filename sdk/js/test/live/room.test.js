@@ -20,8 +20,7 @@ import { fakeTencentCloud } from './room/cloud.js'
  * @typedef {import('playwright-core').Page} Page
  */
 
-const GUIDE = 'docs/using/original-api.md'
-const REFERENCE = 'docs/reference/tencent.md'
+const GUIDE = 'docs/using/tencent.md'
 const TIMEOUT_MS = 60_000
 const SDKAppID = 1400000000
 const KEY = '0123456789abcdef'.repeat(4)
@@ -47,7 +46,7 @@ async function prepareCluster(settings) {
     TALLY_IDENTITY: 'jwt',
     TALLY_USERSIG_KEY_FILE: file('key', KEY),
     TALLY_SDKAPPID: String(SDKAppID),
-    TALLY_USER_RULES_FILE: file('rules.yaml', [GUIDE, REFERENCE].flatMap((page) => codeIn(page, 'yaml')).join('')),
+    TALLY_USER_RULES_FILE: file('rules.yaml', codeIn(GUIDE, 'yaml').join('')),
     TALLY_REVOKED_TOKENS_FILE: file('revoked.yaml', ''),
     // The script needs an admin to find the leader.
     TALLY_JWT_SECRET_FILE: file('secret', SECRET),
@@ -135,7 +134,7 @@ describe("a room written for Tencent's SDK", skipFor(missingForBrowser()), () =>
   })
 
   test('counts who is online, as the manual shows', async (t) => {
-    const enter = new Function('tim', 'groupID', 'showMemberCount', codeIn(REFERENCE, 'mjs', 'Count who is online')[0])
+    const enter = new Function('tim', 'groupID', 'showMemberCount', codeIn(GUIDE, 'mjs', 'Count who is online')[0])
     const shown = [0, 0, 0]
     for (const [i, user] of ['flo', 'flo', 'gus'].entries()) {
       enter(await logIn(t, user), '@TGS#aOnline', (/** @type {number} */ count) => (shown[i] = count))
@@ -153,7 +152,7 @@ describe("a room written for Tencent's SDK", skipFor(missingForBrowser()), () =>
     await Promise.all(backends.map((client) => client.get(group)))
     const viewer = await logIn(t, 'hal')
     const animate = t.mock.fn()
-    new Function('tally', 'groupID', 'animate', codeIn(REFERENCE, 'mjs', 'A large room')[0])(viewer, '@TGS#aGifts', animate)
+    new Function('tally', 'groupID', 'animate', codeIn(GUIDE, 'mjs', 'A large room')[0])(viewer, '@TGS#aGifts', animate)
     await new Promise((resolve, reject) => viewer.watch(group, resolve, reject))
 
     await backend.decrease(group, 'roses')

@@ -48,7 +48,7 @@ describe('the elements', skipFor(missingForBrowser()), () => {
     Object.assign(cluster.environment, { TALLY_IDENTITY: 'jwt', TALLY_JWT_SECRET_FILE: secret, TALLY_GUEST_SECRET_FILE: secret, TALLY_USER_RULES_FILE: write('rules', RULES) })
     await cluster.run('up', '--nodes', '1')
     browser = await launch()
-    const [snippet] = codeIn('docs/using/elements.md', 'html')
+    const [snippet] = codeIn('docs/using/javascript.md', 'html', 'HTML elements')
     head = snippet.slice(0, snippet.indexOf('<tally-')).replace('https://likes.example.org', cluster.nodes.n1)
   })
   after(async () => {

@@ -45,7 +45,7 @@ test('the client trusts the authority in NODE_EXTRA_CA_CERTS, and no unknown one
   await t.test('or in the fetch that it is given, as the README shows', async () => {
     const url = cluster.nodes.n1.replace('http:', 'https:')
     const ca = `${cluster.directory}/tls/ca.crt`
-    const [example] = codeIn('docs/reference/javascript-client.md', 'mjs', 'Certificates of your own CA')
+    const [example] = codeIn('docs/using/javascript.md', 'mjs', 'Certificates of your own CA')
     const code = example.replace("'ca.crt'", JSON.stringify(ca)).replace('https://127.0.0.1:8101', url)
     const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', code], { cwd: new URL('../..', import.meta.url) })
     assert.equal(stdout.trim(), '{ value: 1 }')

@@ -116,7 +116,7 @@ describe('visitors and services', skipFor(missingForCluster()), () => {
   })
 
   test('the example of polling', async (t) => {
-    const [group, ranking] = await new Promise((show) => run(example('reference/javascript-browser.md', 'Polling through a cache'), { tally: client(t, {}), show }))
+    const [group, ranking] = await new Promise((show) => run(example('using/javascript.md', 'Polling through a cache'), { tally: client(t, {}), show }))
     assert.deepEqual([group.group, ranking.error.reason], ['post:1', 'ranking_not_found'])
   })
 
@@ -169,7 +169,7 @@ describe('visitors and services', skipFor(missingForCluster()), () => {
       response.writeHead(200, { 'Content-Type': 'text/html; charset=utf-8' }).end(`<button id="button"></button><script type="module">
         import { connect } from '/index.js'
         const urls = ${JSON.stringify(cluster.endpoints)}
-        ${example('using/javascript-pages.md', 'My contribution, live')}
+        ${example('using/javascript.md', 'Show whether the visitor has liked a post')}
         globalThis.tally = tally</script>`)
     }).listen(0, '127.0.0.1')
     await once(site, 'listening')
@@ -220,7 +220,7 @@ describe('visitors and services', skipFor(missingForCluster()), () => {
     await service.batch([{ op: 'increase', group: 'usage:b', key: 'tokens', value: 4000, hold: 'call', ttl: '1m' }, { op: 'confirmHold', group: 'usage:b', hold: 'call', counters: { tokens: 1200 } }])
     const done = new Error('done')
     const db = { cursor: async () => cursor, save: async (/** @type {any[]} */ rows) => rows.length > 0 && assert.fail(Object.assign(done, { rows })) }
-    await assert.rejects(run(example('using/changes.md', 'In JavaScript'), { tally: service, db }), (/** @type {any} */ { rows: [row, refund] }) => row.group === 'usage:b' && row.delta + refund.delta === 1200 && row.time instanceof Date)
+    await assert.rejects(run(example('using/watches.md', 'Read the change feed'), { tally: service, db }), (/** @type {any} */ { rows: [row, refund] }) => row.group === 'usage:b' && row.delta + refund.delta === 1200 && row.time instanceof Date)
     await assert.rejects(service.changes('usage:', { cursor: '1-00000001', timeout: 1 }).next(), { reason: 'position_too_old' })
   })
 })

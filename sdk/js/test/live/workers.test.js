@@ -106,7 +106,7 @@ describe('a Worker with one client', skipFor(missingForCluster()), () => {
   }
 
   test("counts each view with the manual's code", async (t) => {
-    const visit = await start(t, codeIn('docs/using/platforms.md', 'js', 'Cloudflare Workers')[0].replace('tally-sdk', 'tally.mjs'))
+    const visit = await start(t, codeIn('docs/using/javascript.md', 'js', 'Cloudflare Workers')[0].replace('tally-sdk', 'tally.mjs'))
     await Promise.all(Array.from({ length: 10 }, async () => (await visit('/hello')).sees('Hello')))
     await eventually(async () => assert.deepEqual(await backend.get('site'), { views: 10 }))
   })

@@ -1,4 +1,4 @@
-// Builds and runs the Next.js app of docs/using/react.md, with each version that has a lock file here.
+// Builds and runs the Next.js app of docs/using/javascript.md, with each version that has a lock file here.
 
 import assert from 'node:assert/strict'
 import { execFile, execFileSync, spawn } from 'node:child_process'
@@ -17,7 +17,7 @@ import { codeIn, startManualsNode } from '../live/manual.js'
 const NEXT = 'node_modules/next/dist/bin/next'
 
 const FILES = {
-  ...Object.fromEntries(codeIn('docs/using/react.md', 'jsx').map((code) => [code.slice('// '.length, code.indexOf('\n')), code])),
+  ...Object.fromEntries(codeIn('docs/using/javascript.md', 'jsx', 'Next.js').map((code) => [code.slice('// '.length, code.indexOf('\n')), code])),
   'app/layout.js': 'export default function Layout({ children }) { return <html><body>{children}</body></html> }',
   // The client combines these reads into a query.
   'app/many/page.js': `import { tally } from '../tally'

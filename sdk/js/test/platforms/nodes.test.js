@@ -1,4 +1,4 @@
-// The platforms of docs/using/platforms.md, with real nodes.
+// The platforms of docs/using/javascript.md, with real nodes.
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -68,7 +68,7 @@ describe('platforms', skipFor(missingForBrowser()), () => {
 
   /** @param {string} language */
   function example(language) {
-    return codeIn('docs/using/platforms.md', language)[0].replace("['https://tally.example.com']", JSON.stringify(cluster.endpoints))
+    return codeIn('docs/using/javascript.md', language, 'Platforms')[0].replace("['https://tally.example.com']", JSON.stringify(cluster.endpoints))
   }
 
   /** @param {() => Promise<unknown>} tap is called before, during and after the kill */
