@@ -18,8 +18,8 @@ var (
 	exampleValue = regexp.MustCompile(`\bn\d\b|\b\d+s\b`)
 )
 
-// TestQuotedMessagesExist checks that an operator who searches these pages for a message finds it.
-// A quotation is a code span of several words that is not a command.
+// TestQuotedMessagesExist checks that an operator who searches troubleshooting.md for a message finds
+// it. A quotation is a code span of several words that is not a command.
 func TestQuotedMessagesExist(t *testing.T) {
 	var texts []string
 	walk(t, ".go", func(file, content string) {
@@ -27,25 +27,23 @@ func TestQuotedMessagesExist(t *testing.T) {
 			texts = append(texts, stringLiterals(content)...)
 		}
 	})
-	all := documents(t)
-	for _, page := range []string{"docs/operating/troubleshooting.md", "docs/reference/findings.md"} {
-		quotations := 0
-		for number, line := range all[page] {
-			for _, span := range codeSpan.FindAllStringSubmatch(line, -1) {
-				quoted := span[1]
-				if !strings.Contains(quoted, " ") || command.MatchString(quoted) {
-					continue
-				}
-				quotations++
-				pattern := regexp.MustCompile(exampleValue.ReplaceAllLiteralString(regexp.QuoteMeta(quoted), `(%\w|$)`))
-				if !slices.ContainsFunc(texts, pattern.MatchString) {
-					t.Errorf("%s:%d quotes %q, but no message contains that text", page, number, quoted)
-				}
+	const page = "docs/operating/troubleshooting.md"
+	quotations := 0
+	for number, line := range documents(t)[page] {
+		for _, span := range codeSpan.FindAllStringSubmatch(line, -1) {
+			quoted := span[1]
+			if !strings.Contains(quoted, " ") || command.MatchString(quoted) {
+				continue
+			}
+			quotations++
+			pattern := regexp.MustCompile(exampleValue.ReplaceAllLiteralString(regexp.QuoteMeta(quoted), `(%\w|$)`))
+			if !slices.ContainsFunc(texts, pattern.MatchString) {
+				t.Errorf("%s:%d quotes %q, but no message contains that text", page, number, quoted)
 			}
 		}
-		if quotations == 0 {
-			t.Errorf("%s quotes no messages", page)
-		}
+	}
+	if quotations == 0 {
+		t.Errorf("%s quotes no messages", page)
 	}
 }
 

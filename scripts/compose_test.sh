@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds the Dockerfile in a copy of this checkout, and runs the commands of
-# docs/operating/containers.md there. It needs root. Docker Compose talks to Podman's engine, and
+# Builds the Dockerfile in a copy of this checkout, and runs the commands for containers in
+# docs/operating/install.md there. It needs root. Docker Compose talks to Podman's engine, and
 # Podman also stands in for the docker command. Nothing is pulled, because there is no network.
 #
 #   scripts/compose_test.sh RELEASE LAST    with the packages of this checkout and of the last release
@@ -24,7 +24,7 @@ main() {
   make_go_image
 
   step "one command builds the image and starts three nodes"
-  documented "Three nodes" 1
+  documented "Three nodes with Compose" 1
   printed '"likes":1}' '^n3-'
 
   step "the README's requests work unchanged"
@@ -61,7 +61,7 @@ count_through_faults() {
   counting_continues
 
   step "the count is exact through an upgrade, a killed leader and a restart of all nodes"
-  documented "Three nodes" 2
+  documented "Three nodes with Compose" 2
   quietly docker compose ps --format '{{.Image}}'
   [ "$(grep -c tally:local "$work/out")" -eq 3 ] || fail "not all nodes were upgraded"
   ! runs_the_release n1 || fail "the build has not replaced the image of the release"
@@ -76,14 +76,14 @@ count_through_faults() {
 
 back_up_and_restore() {
   step "a backup is restored, and a corrupt one deletes nothing"
-  documented "Back up and restore" 1
+  documented "Back up and restore with Compose" 1
   mv tally.backup good.backup
   head -c -1 good.backup >tally.backup
-  ! bash -c "$(block "Back up and restore" 2)" >"$work/out" 2>&1 || fail "a corrupt backup was restored"
+  ! bash -c "$(block "Back up and restore with Compose" 2)" >"$work/out" 2>&1 || fail "a corrupt backup was restored"
   all_nodes_have_total
   mv good.backup tally.backup
   quietly docker compose exec n1 tally increase load writes
-  documented "Back up and restore" 2
+  documented "Back up and restore with Compose" 2
   all_nodes_have_total
 }
 
@@ -101,18 +101,18 @@ run_application() {
 
 require_tokens() {
   step "the nodes keep running if sudo fails"
-  block Secrets 1 >compose.override.yaml
-  ! bash -c "sudo() { false; }; $(block Secrets 2)" >"$work/out" 2>&1 || fail "the failure is hidden"
+  block "Require tokens in Compose" 1 >compose.override.yaml
+  ! bash -c "sudo() { false; }; $(block "Require tokens in Compose" 2)" >"$work/out" 2>&1 || fail "the failure is hidden"
   await "n2 is ready" curl --silent --fail http://127.0.0.1:8102/readyz
 
   step "the nodes read a secret"
-  documented Secrets 2
-  documented Secrets 3
+  documented "Require tokens in Compose" 2
+  documented "Require tokens in Compose" 3
   printed '^n3-'
   all_nodes_require_tokens
 
   step "a refused backup does not replace the last one"
-  ! bash -c "$(block "Back up and restore" 1)" >"$work/out" 2>&1 || fail "a backup needs no token"
+  ! bash -c "$(block "Back up and restore with Compose" 1)" >"$work/out" 2>&1 || fail "a backup needs no token"
   quietly "$work/tally" backup --check tally.backup
 }
 
@@ -183,7 +183,7 @@ describe_image() { # $1: image
 }
 
 block() { # $1: heading, $2: number of the block
-  code_in docs/operating/containers.md "$1" any "$2" || fail "containers.md has no block $2 below $1"
+  code_in docs/operating/install.md "$1" any "$2" || fail "install.md has no block $2 below $1"
 }
 
 documented() { # the arguments of block

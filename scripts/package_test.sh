@@ -64,7 +64,7 @@ main() {
   step "nodes are upgraded one after the other"
   for n in 1 2 3; do
     cp "$work"/new/*.deb "$work/$n/root/root/tally_0.24.0_amd64.deb" # both pages use this name
-    documented "$n" upgrading.md "Upgrades and restarts" 1
+    documented "$n" upgrading.md "Upgrades, restarts and rotation" 1
     quietly on "$n" tally -e "10.0.0.$n:8101" increase room likes
     printed "^$((n + 1))$"
     quietly on "$n" curl --silent "http://10.0.0.$n:8101/"
@@ -91,8 +91,8 @@ main() {
 
   step "a secured cluster needs TLS and tokens"
   documented 1 production.md "2. Create the certificates and the secret" 1
-  together secure.md "TLS and tokens" 1
-  together secure.md "TLS and tokens" 2
+  together install.md "TLS and tokens" 1
+  together install.md "TLS and tokens" 2
   documented 1 production.md "4. Check the cluster" 1
   healthy 4 1 2 3
   quietly on 1 curl --silent --cacert tls/ca.crt https://10.0.0.2:8101/v1/cluster

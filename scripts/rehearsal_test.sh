@@ -141,11 +141,11 @@ restore_point_in_time() {
   shell "$first" 'tally delete shop --all'
 
   open_new_shells
-  documented "$first" archive.md "Commands that read the archive" 1
+  documented "$first" backup.md "Commands that read the archive" 1
   await "the archive has that time" archive_reaches "$time"
   series=$(tail -n 1 "$work/series" | cut -f 1)
   set_aside "${members[@]}"
-  documented "$first" archive.md "Restore the cluster" 1 SERIES "$series" TIME "$(date -u -d "@$time" +%FT%TZ)"
+  documented "$first" backup.md "Restore from the archive" 1 SERIES "$series" TIME "$(date -u -d "@$time" +%FT%TZ)"
   start_others "${members[@]:1}"
   shell "$first" 'tally get shop credit'
   printed '^888$'
@@ -211,9 +211,9 @@ renew_certificates() {
   for n in "${members[@]}"; do served_certificate "$n" >"$work/old-$n.crt"; done
   # Without its CA, "tally certs" would create a new one, which no node trusts.
   shell "${members[0]}" 'mv tls hidden'
-  stops "${members[0]}" rotate.md Certificates 1
+  stops "${members[0]}" upgrading.md Certificates 1
   shell "${members[0]}" 'mv hidden tls; test -e tls/ca.key'
-  documented "${members[0]}" rotate.md Certificates 1
+  documented "${members[0]}" upgrading.md Certificates 1
   for n in "${members[@]}"; do await "machine $n has a new certificate" has_new_certificate "$n"; done
 }
 
@@ -224,35 +224,35 @@ has_new_certificate() { served_certificate "$1" >"$work/new.crt" && ! cmp -s "$w
 renew_secret() {
   local first=${members[0]} n
   become_admin
-  stops "$first" rotate.md Secrets 3 # too early, so it must leave the secret alone
+  stops "$first" upgrading.md Secrets 3 # too early, so it must leave the secret alone
   for _ in once twice; do
-    documented "$first" rotate.md Secrets 1
-    for n in "${members[@]}"; do documented "$n" rotate.md Secrets 2; done
+    documented "$first" upgrading.md Secrets 1
+    for n in "${members[@]}"; do documented "$n" upgrading.md Secrets 2; done
     shell "$first" 'cat /etc/tally/second-secret >>offered-secrets'
   done
   shell "$first" 'sort -u offered-secrets | wc -l'
   printed '^2$' # the secret of an abandoned rotation may have been stolen
   documented "$first" upgrading.md "Restart all nodes" 1
 
-  for _ in once twice; do documented "$first" rotate.md Secrets 3; done
+  for _ in once twice; do documented "$first" upgrading.md Secrets 3; done
   become_admin
   documented "$first" backup.md "Update the nightly backup" 1
   connect_application
 
   # If the new secret is stolen now, another rotation must not pretend to replace it.
-  stops "$first" rotate.md Secrets 1
+  stops "$first" upgrading.md Secrets 1
   printed 'previous rotation'
 
   ! old_token_is_refused || fail "the check cannot tell whether the old secret still works"
-  documented "$first" rotate.md Secrets 4
+  documented "$first" upgrading.md Secrets 4
   await "all nodes refuse the old token" old_token_is_refused
-  stops "$first" rotate.md Secrets 1 # the last step is still missing
-  documented "$first" rotate.md Secrets 6
+  stops "$first" upgrading.md Secrets 1 # the last step is still missing
+  documented "$first" upgrading.md Secrets 6
   update_safe_copy
 }
 
 old_token_is_refused() {
-  [ "$(try "${members[0]}" "$(adapted rotate.md Secrets 5)" 2>&1 | grep -c unauthenticated)" -eq 3 ]
+  [ "$(try "${members[0]}" "$(adapted upgrading.md Secrets 5)" 2>&1 | grep -c unauthenticated)" -eq 3 ]
 }
 
 # The client does not stop, although the page says so. It must lose only the writes after the backup.
@@ -267,11 +267,11 @@ reset_time() {
 
   become_admin
   least=$(last_count)
-  documented "$first" clock.md "Reset the time" 1
+  documented "$first" backup.md "Reset the time" 1
   kept="$least $(($(last_count) + 1))"
   counting_continues
   set_aside "${members[@]}"
-  documented "$first" clock.md "Reset the time" 2
+  documented "$first" backup.md "Reset the time" 2
   start_others "${members[@]:1}"
 }
 
@@ -361,7 +361,7 @@ connect_application() {
 
 set_up_nightly_backup() { documented 1 production.md "5. Back up every night" 1 s3.example.org "$bucket_url"; }
 
-set_up_archive() { documented "$1" archive.md "A bucket" 1 https://s3.eu-west-1.amazonaws.com "$bucket_url"; }
+set_up_archive() { documented "$1" backup.md "Archive to a bucket" 1 https://s3.eu-west-1.amazonaws.com "$bucket_url"; }
 
 update_safe_copy() {
   mkdir -p "$work/safe"

@@ -48,7 +48,7 @@ count_through_faults() {
   for n in 1 2 3; do
     counting_continues
     copy_package "$n" "$release"
-    documented "$n" upgrading.md "Upgrades and restarts" 1
+    documented "$n" upgrading.md "Upgrades, restarts and rotation" 1
     quietly curl --silent "http://10.0.0.$n:8101/"
     printed v0.9.0-test.1
   done
@@ -123,12 +123,12 @@ run_single_node() {
 
   step "the lock of an interrupted backup stops neither the single server's job nor its restore"
   shell 1 'cp /run/secret /etc/tally/secret; touch /etc/tally/guest-secret'
-  commands=$(block ../using/one-server.md "3. Back up every night" 1)
+  commands=$(block ../using/tutorial.md "8. Back up every night" 1)
   shell 1 "${commands/sftp:backup@backup.example.org:tally//srv/backups}"
   leave_restic_lock 1
   shell 1 /etc/cron.daily/tally-backup
   leave_restic_lock 1
-  commands=$(block ../using/one-server.md "If the server is lost" 1)
+  commands=$(block ../using/tutorial.md "If the server is lost" 1)
   shell 1 "systemctl stop tally; rm /var/backups/tally.backup; . /etc/tally/backup.env; $commands"
 
   step "after a purge, a boot starts neither the node nor its backups"

@@ -40,7 +40,7 @@ var rotations = map[string]func(*secured){
 
 func TestEveryCredentialRotatesUnderTraffic(t *testing.T) {
 	need.Slow(t)
-	page, err := os.ReadFile("../docs/operating/rotate.md")
+	page, err := os.ReadFile("../docs/operating/upgrading.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -83,7 +83,7 @@ func TestUndoUnderTraffic(t *testing.T) {
 	if len(steps) < 2 {
 		t.Fatalf("the delete took %d steps", len(steps))
 	}
-	recipe := strings.Join(manual.Blocks(t, "../../docs/operating/undo.md", "Undo a mistake", "sh"), "")
+	recipe := strings.Join(manual.Blocks(t, "../../docs/operating/backup.md", "Undo a mistake", "sh"), "")
 	shell(fmt.Sprintf("FIRST=%s LAST=%s\n%s%[3]s", steps[0][1], steps[len(steps)-1][1], recipe))
 	stop()
 

@@ -22,17 +22,17 @@ type block struct {
 	number        int
 }
 
-const guide, reference = "operating/kubernetes.md", "reference/helm-chart.md"
+const guide = "operating/kubernetes.md"
 
 var (
 	upgradeRelease   = block{guide, "Upgrade and scale", 1}
 	stopAllPods      = block{"operating/upgrading.md", "Upgrade from an older release", 1}
 	deleteAllPods    = block{guide, "When a pod does not become ready", 1}
-	restartPods      = block{reference, "Rotate credentials", 1}
-	endRotation      = block{reference, "Rotate credentials", 2}
-	addCA            = block{reference, "Rotate the chart's CA", 1}
-	issueCertificate = block{reference, "Rotate the chart's CA", 2}
-	removeCA         = block{reference, "Rotate the chart's CA", 3}
+	restartPods      = block{guide, "Rotate credentials", 1}
+	endRotation      = block{guide, "Rotate credentials", 2}
+	addCA            = block{guide, "Rotate the chart's CA", 1}
+	issueCertificate = block{guide, "Rotate the chart's CA", 2}
+	removeCA         = block{guide, "Rotate the chart's CA", 3}
 )
 
 // TestManual runs the manual's commands on an installation of the last release's chart. Each

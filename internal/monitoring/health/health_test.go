@@ -66,7 +66,7 @@ func TestJudge(t *testing.T) {
 	}
 	overdue := archive(counter.Archive{IntervalSeconds: 3600, LagSeconds: 3901})
 
-	manual, err := os.ReadFile("../../../docs/reference/findings.md")
+	manual, err := os.ReadFile("../../../docs/operating/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ import (
 // change every minute, and n1 leads at first.
 type incident struct {
 	name         string
-	section      string // of docs/operating/troubleshooting.md or docs/reference/findings.md
+	section      string // of docs/operating/troubleshooting.md
 	nodes        int    // 0 means 3
 	onFiles      bool   // instead of simulated disks
 	configure    func(*server.Config)
@@ -287,18 +287,16 @@ func incidents() []incident {
 }
 
 func TestEverySectionHasAnIncident(t *testing.T) {
-	// These sections are lists, or have the details of other sections.
-	exempt := []string{"What do you see?", "Findings", "Why a node exits", "Disks and data", "Memory and load"}
-	for _, name := range []string{"operating/troubleshooting.md", "reference/findings.md"} {
-		page, err := os.ReadFile("../../../docs/" + name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, heading := range regexp.MustCompile(`(?m)^## (.+)$`).FindAllStringSubmatch(string(page), -1) {
-			tested := slices.ContainsFunc(incidents(), func(i incident) bool { return i.section == heading[1] })
-			if !tested && !slices.Contains(exempt, heading[1]) {
-				t.Errorf("no incident tests %q of %s", heading[1], name)
-			}
+	// These sections are lists that lead to the other sections.
+	exempt := []string{"What do you see?", "Findings", "Why a node exits"}
+	page, err := os.ReadFile("../../../docs/operating/troubleshooting.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, heading := range regexp.MustCompile(`(?m)^## (.+)$`).FindAllStringSubmatch(string(page), -1) {
+		tested := slices.ContainsFunc(incidents(), func(i incident) bool { return i.section == heading[1] })
+		if !tested && !slices.Contains(exempt, heading[1]) {
+			t.Errorf("no incident tests %q of troubleshooting.md", heading[1])
 		}
 	}
 }
