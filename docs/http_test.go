@@ -67,7 +67,7 @@ func TestCurlResendsChangesSilently(t *testing.T) {
 func TestReadAndReset(t *testing.T) {
 	need.Program(t, "curl")
 	api := servertest.Start(t).URL() + "/v1"
-	batch := manual.Blocks(t, "reference/operations.md", "", "json")[0]
+	batch := manual.Blocks(t, "using/counters.md", "How do I read and reset a counter in one step?", "json")[0]
 	wantOutput(t, `"value":1,`, "curl", "-sSX", "POST", api+"/groups/room/counters/likes/increase")
 	wantOutput(t, `[{"group":"room","counters":{"likes":1}},{"group":"room","counters":{"likes":0}}]`,
 		"curl", "-sS", api+"/batch", "-H", "Content-Type: application/json", "-d", batch)

@@ -23,7 +23,7 @@ import (
 // startRateLimits runs the Python examples of the guide to rate limits, and compares what they print
 // with their comments. It then runs more, and returns a function that evaluates an expression as JSON.
 func startRateLimits(ctx context.Context, t *testing.T, interpreter, more string, urls ...string) func(string) string {
-	examples := strings.Join(manual.Blocks(t, "using/rate-limits.md", "", "python"), "")
+	examples := strings.Join(manual.Blocks(t, "using/recipes.md", "Rate limits", "python"), "")
 	var want []string
 	for _, comment := range regexp.MustCompile(`(?m)^print\(.*  # (.*)$`).FindAllStringSubmatch(examples, -1) {
 		want = append(want, comment[1])
@@ -177,7 +177,7 @@ def fill():
 // TestRateLimitsUseTheStatedMemory compares the guide's table with the growth of the state.
 func TestRateLimitsUseTheStatedMemory(t *testing.T) {
 	need.Program(t, "oldest-python")
-	page, err := os.ReadFile("using/rate-limits.md")
+	page, err := os.ReadFile("using/recipes.md")
 	check(t, err)
 	rows := regexp.MustCompile(`(\d+) characters \| (\d+) bytes \| (\d+) bytes`).FindAllStringSubmatch(string(page), -1)
 	if len(rows) != 2 {

@@ -22,7 +22,7 @@ import (
 	"tally/server/servertest"
 )
 
-const usagePage = "../docs/using/recipes-usage.md"
+const usagePage = "../docs/using/recipes.md"
 
 var seeds = flag.Uint64("seeds", 8, "how many schedules the recipe for usage gets")
 
@@ -30,7 +30,7 @@ var months = []string{"2030-11", "2030-12", "2031-01"}
 
 func TestUsageInTheManual(t *testing.T) {
 	needPython(t)
-	recipetest.CheckQuotes(t, usagePage, "python", "quota.py")
+	recipetest.CheckQuotesBelow(t, usagePage, "Usage and invoices", "python", "quota.py")
 	recipetest.CheckDialogue(t, usagePage, recipetest.Start(t.Context(), t, interpreter, "quota.py", servertest.Start(t).URL()))
 }
 

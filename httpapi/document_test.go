@@ -22,18 +22,20 @@ import (
 var update = flag.Bool("update", false, "write the replies to the examples into the manual")
 
 // pagesOnANode lists the pages whose examples run on a real node. Each list begins with an empty one.
-var pagesOnANode = [][]string{
-	{"../docs/using/counters.md", "../docs/using/watches.md", "../docs/reference/watches.md"},
-	{"../docs/using/counters.md", "../docs/reference/operations.md"},
-	{"../docs/using/contributions.md"},
-	{"../docs/reference/contributions.md"},
-	{"../docs/using/holds.md"},
-	{"../docs/using/http.md"},
-	{"../docs/using/once.md"},
-	{"../docs/using/queries.md", "../docs/reference/queries.md"},
-	{"../docs/using/rankings.md"},
-	{"../docs/using/rate-limits.md"},
-	{"../docs/using/recipes-refunds.md"},
+var pagesOnANode = [][]manualPage{
+	{{path: "../docs/using/counters.md"}},
+	{{path: "../docs/using/counters.md", until: "## Questions about counters"}, {path: "../docs/using/watches.md"}},
+	{{path: "../docs/using/contributions.md"}},
+	{{path: "../docs/using/holds.md"}},
+	{{path: "../docs/using/queries.md"}},
+	{{path: "../docs/using/recipes.md"}},
+	{{path: "../docs/using/retries.md"}},
+}
+
+// A manualPage selects the examples of one page.
+type manualPage struct {
+	path  string
+	until string // a heading at which the reader moves on to the next page, or "" to run all examples
 }
 
 // clusterPage shows addresses, indexes and terms, which differ on every real cluster.
@@ -42,16 +44,16 @@ const clusterPage = "../docs/reference/http.md"
 // TestDocument runs the examples of the manual, and compares the replies. With -update the test
 // writes the replies.
 func TestDocument(t *testing.T) {
-	(&reader{api: newAPI(t), prepare: func() {}}).run(clusterPage)
-	for _, paths := range pagesOnANode {
+	(&reader{api: newAPI(t), prepare: func() {}}).run(manualPage{path: clusterPage})
+	for _, pages := range pagesOnANode {
 		synctest.Test(t, func(t *testing.T) {
 			time.Sleep(time.Until(time.Date(2030, 1, 1, 9, 15, 0, 0, time.UTC))) // the time in the manual
 			c := clustertest.New(t, clustertest.Options{Nodes: 1})
 			n := c.WaitLeader()
 			c.WaitFor("the node has recorded itself as a member", func() bool { return len(n.Machine().Members()) == 1 })
 			r := &reader{api: apiOf(t, n), prepare: func() { waitRankings(c) }}
-			for _, path := range paths {
-				r.run(path)
+			for _, p := range pages {
+				r.run(p)
 			}
 		})
 	}
@@ -68,22 +70,25 @@ type reader struct {
 // cursorText matches the part of a cursor that depends on the cluster's random ID.
 var cursorText = regexp.MustCompile(`"cursor":"(?:[0-9]+-)?([^"]+)"`)
 
-func (r *reader) run(path string) {
+func (r *reader) run(p manualPage) {
 	r.t.Helper()
-	rest, updated := readPage(r.t, path), ""
-	for _, e := range exampleCommands(r.t, path) {
+	rest, updated := readPage(r.t, p.path), ""
+	for _, e := range exampleCommands(r.t, p.path) {
+		command := "$ " + e.command + "\n"
+		before, after, _ := strings.Cut(rest, command+e.output)
+		if p.until != "" && strings.Contains(before, "\n"+p.until+"\n") {
+			break
+		}
 		output := r.answer(e)
 		if got, want := withoutRandom(output), withoutRandom(e.output); got == want {
 			output = e.output
 		} else if !*update {
-			r.t.Errorf("%s: $ %s\ngot  %swant %s", path, e.command, got, want)
+			r.t.Errorf("%s: $ %s\ngot  %swant %s", p.path, e.command, got, want)
 		}
-		command := "$ " + e.command + "\n"
-		before, after, _ := strings.Cut(rest, command+e.output)
 		updated, rest = updated+before+command+output, after
 	}
 	if *update {
-		if err := os.WriteFile(path, []byte(updated+rest), 0o644); err != nil {
+		if err := os.WriteFile(p.path, []byte(updated+rest), 0o644); err != nil {
 			r.t.Fatal(err)
 		}
 	}
@@ -108,7 +113,7 @@ func (r *reader) answer(e example) string {
 
 // TestAllExamplesRun fails for a page with examples that no test runs.
 func TestAllExamplesRun(t *testing.T) {
-	const runByScript = "../docs/using/local-cluster.md" // scripts/cluster_test.sh
+	const runByScript = "../docs/using/testing.md" // scripts/cluster_test.sh
 	paths, err := filepath.Glob("../docs/*/*.md")
 	if err != nil {
 		t.Fatal(err)
@@ -116,9 +121,13 @@ func TestAllExamplesRun(t *testing.T) {
 	withExamples := slices.DeleteFunc(paths, func(path string) bool {
 		return path == runByScript || !strings.Contains(readPage(t, path), "```console\n$ curl")
 	})
-	listed := append(slices.Concat(pagesOnANode...), clusterPage)
+	listed := []string{clusterPage}
+	for _, p := range slices.Concat(pagesOnANode...) {
+		if p.until == "" {
+			listed = append(listed, p.path)
+		}
+	}
 	slices.Sort(listed)
-	listed = slices.Compact(listed) // two pages can continue the same one
 	if !slices.Equal(withExamples, listed) {
 		t.Errorf("the pages with examples are\n%v, but TestDocument runs\n%v", withExamples, listed)
 	}

@@ -17,7 +17,7 @@ import (
 	"tally/server/servertest"
 )
 
-const page = "../../docs/using/recipes-seats.md"
+const page = "../../docs/using/holds.md"
 
 var seeds = flag.Uint64("seeds", need.ByTier[uint64](2, 8), "how many schedules the recipe gets")
 
@@ -51,7 +51,7 @@ func TestBuyersCanPayWhileTheQuotaIsFull(t *testing.T) {
 func TestManual(t *testing.T) {
 	s := shop{tally: servertest.Start(t).Client(), show: "show"}
 	recipetest.CheckQuotes(t, page, "go", "shop.go", "orders.go")
-	recipetest.CheckQuotes(t, "../../docs/using/local-cluster.md", "go", "shop_test.go")
+	recipetest.CheckQuotes(t, "../../docs/using/testing.md", "go", "shop_test.go")
 	recipetest.CheckDialogue(t, page, func(line string) string { return s.answer(t.Context(), line) })
 }
 

@@ -76,7 +76,12 @@ func Start(ctx context.Context, t *testing.T, name string, args ...string) func(
 
 // CheckQuotes checks that each block of a language is a part of one of the files.
 func CheckQuotes(t *testing.T, page, language string, files ...string) {
-	for _, block := range manual.Blocks(t, page, "", language) {
+	CheckQuotesBelow(t, page, "", language, files...)
+}
+
+// CheckQuotesBelow is like CheckQuotes, but checks only the blocks below a heading.
+func CheckQuotesBelow(t *testing.T, page, heading, language string, files ...string) {
+	for _, block := range manual.Blocks(t, page, heading, language) {
 		if !slices.ContainsFunc(files, func(file string) bool { return strings.Contains(read(t, file), block) }) {
 			t.Errorf("%s quotes code that is not in %s:\n%s", page, files, block)
 		}

@@ -14,13 +14,13 @@ const TIMEOUT_MS = 120_000
 /**
  * Returns functions of a recipe. It leaves out the blocks that print, which only demonstrate them.
  *
- * @param {string} page
+ * @param {string} heading
  * @param {string[]} names
  * @param {import('../../types/index.d.ts').Chat} service
  * @returns {Record<string, (...parameters: any[]) => Promise<any>>}
  */
-function recipe(page, names, service) {
-  const blocks = codeIn(`docs/using/${page}`, 'js').filter((code) => !code.includes('console.log'))
+function recipe(heading, names, service) {
+  const blocks = codeIn('docs/using/recipes.md', 'js', heading).filter((code) => !code.includes('console.log'))
   return Function('service', `${blocks.join('')}\nreturn { ${names} }`)(service)
 }
 
@@ -171,7 +171,7 @@ describe('once', skipFor(missingForCluster()), () => {
 
   test('events feed their hour, day and month once', async (t) => {
     const service = client(t)
-    const { count } = recipe('recipes-usage.md', ['count'], client(t, { fetch: forgetfulFetch() }))
+    const { count } = recipe('Events from a queue', ['count'], client(t, { fetch: forgetfulFetch() }))
     // They cross the end of a month.
     const events = range(150).map((i) => ({ id: `event-${i}`, customer: 'acme', time: new Date(Date.UTC(2030, 0, 31, 22, 2 * i)).toISOString(), bytes: 1 + i }))
     await deliverTwice(events, count)
@@ -186,7 +186,7 @@ describe('once', skipFor(missingForCluster()), () => {
 
   test('one moment is billed to one period, in whichever time zone it is written', async (t) => {
     const service = client(t)
-    const { count } = recipe('recipes-usage.md', ['count'], service)
+    const { count } = recipe('Events from a queue', ['count'], service)
     const [customer, times] = ['zones', ['2030-01-31T20:00:00Z', '2030-02-01T04:00:00+08:00', '2030-01-31T15:00:00-0500']]
     for (const time of times) {
       for (const id of [time, 'repeated']) {
@@ -202,7 +202,7 @@ describe('once', skipFor(missingForCluster()), () => {
 
   test('a time without a zone is refused, because each worker would read it in its own', async (t) => {
     const service = client(t)
-    const { count } = recipe('recipes-usage.md', ['count'], service)
+    const { count } = recipe('Events from a queue', ['count'], service)
     const [id, customer, time] = ['a', 'local', '2030-01-31T20:00:00']
     await assert.rejects(count({ id, customer, time, bytes: 1 }), /time zone/)
     await assert.rejects(quota.bill(service, { id, customer, started: time }, 1), /time zone/)

@@ -11,8 +11,9 @@ import { connect } from '../../src/index.js'
 import { Cluster, missingForCluster, skipFor } from './cluster.js'
 import { blocksIn } from './manual.js'
 
-const blocks = ['docs/using/recipes.md', 'docs/using/recipes-leaderboards.md', 'docs/using/recipes-usage.md'].flatMap(blocksIn)
+const blocks = ['docs/using/recipes.md', 'docs/using/contributions.md'].flatMap(blocksIn)
 const codeOf = (/** @type {typeof blocks} */ list) => list.map((block) => block.code).join('')
+const recipeOf = (/** @type {typeof blocks[number]} */ block) => block.headings.at(-1)
 
 test('the recipes', skipFor(missingForCluster()), async (t) => {
   const cluster = await Cluster.prepare()
@@ -32,14 +33,14 @@ test('the recipes', skipFor(missingForCluster()), async (t) => {
   await cluster.run('up', '--nodes', '1')
 
   const scripts = blocks.filter((block) => block.language === 'js')
-  const recipes = new Set(scripts.map((block) => block.headings[2]))
+  const recipes = new Set(scripts.map(recipeOf))
   assert.notEqual(recipes.size, 0)
   const requests = t.mock.method(globalThis, 'fetch').mock
   for (const recipe of recipes) {
     await t.test(recipe, async (t) => {
       const clients = [sign(secret, 'ann'), sign(secret, 'bob'), sign(secret, 'backend', 'service')].map((token) => connect(cluster.nodes.n1, { token }))
       t.after(() => Promise.all(clients.map((client) => client.destroy())))
-      const code = codeOf(scripts.filter((block) => block.headings[2] === recipe))
+      const code = codeOf(scripts.filter((block) => recipeOf(block) === recipe))
       /** @type {string[]} */
       const printed = []
       const console = { log: (/** @type {unknown[]} */ ...parts) => printed.push(format(...parts)) }
