@@ -2,38 +2,45 @@ openapi: 3.1.0
 info:
   title: Tally
   version: "1"
-  summary: Replicated counters of groups.
+  summary: A replicated store for group counters.
   description: |
-    Every group holds up to 20 named 64-bit integers. Any node answers any request.
+    Tally stores counters in groups. A group contains up to 20 counters, each of which is a named 64-bit integer. You
+    can send any request to any node.
 
-    `{group}` and `{key}` in a path are percent-decoded exactly once: `a%2Fb` is the key `a/b`, and `a%252Fb` is the
-    key `a%2Fb`. Unknown query parameters and fields, duplicate names, data after the JSON object, and a body where
-    none is expected are errors. HEAD works wherever GET does, and OPTIONS on every path. Later versions can add fields
-    to responses, and new error codes. Where a body is optional, `null` and `[]` mean the same as no body.
+    Every error is an `application/problem+json` (RFC 9457). Its field `definite` says whether *this attempt* certainly
+    changed nothing. See docs/using/retries.md for when to retry. Later releases can add fields to responses, and new
+    error codes.
 
-    A name in a path can be `-`, with the name itself in the query, where proxies do not change it:
-    `/v1/groups/-/counters/-?group=a%2Fb&key=..`.
+    Nodes parse requests strictly. They reject unknown query parameters and fields, duplicate names, data after the JSON
+    object, and a body where none is expected. Where a body is optional, `null` and `[]` mean the same as no body. HEAD
+    works wherever GET does, and OPTIONS works on every path.
 
-    The header `X-Tally-Timeout`, such as `500ms`, shortens how long the node waits for the cluster. A node that services keep
-    busy answers them with `X-Tally-Delay`, such as `310ms`: how long it has had the request. See docs/using/other-clients.md.
+    `{group}` and `{key}` in a path are percent-decoded exactly once: `a%2Fb` is the key `a/b`, and `a%252Fb` is the key
+    `a%2Fb`. Because some proxies change paths, you can also write `-` in place of a name, and put the name itself into
+    the query: `/v1/groups/-/counters/-?group=a%2Fb&key=..`.
 
-    A proxy that retries a request on another node can send `X-Tally-Proxy-Retries: true`. The error `no_leader` then has
-    status 502 instead of 503, so that the proxy can tell it from `overloaded`.
-    The status stays 503 if the request has `X-Tally-Timeout` and has used more than 90% of its timeout. With the value
-    `redirect`, the 502 also has the header `X-Accel-Redirect: @retry`, for nginx.
+    The request header `X-Tally-Timeout`, such as `500ms`, shortens the time that the node waits for the cluster. If
+    services keep a node busy, its responses to them contain the header `X-Tally-Delay`, such as `310ms`, which is the
+    time that the request spent on the node. A service should then send fewer requests.
 
-    Large responses, except for watches and backups, have their uncompressed size in `X-Tally-Length`.
+    A proxy that retries requests on other nodes can send `X-Tally-Proxy-Retries: true`. The error `no_leader` then has
+    status 502 instead of 503, so that the proxy can distinguish it from `overloaded`. The status remains 503 if the
+    request has `X-Tally-Timeout` and has used more than 90% of that timeout. If the proxy sends `redirect` instead of
+    `true`, the 502 response also contains the header `X-Accel-Redirect: @retry`, for nginx.
 
-    Responses name the node's cluster in `X-Tally-Cluster`. A request that names another cluster in this header gets `wrong_cluster`.
+    Large responses, except for watches and backups, state their uncompressed size in the header `X-Tally-Length`.
 
-    Rules can allow reads and watches without a token. If such a GET has `consistency=stale`, its response has
-    `Cache-Control: public` and an ETag of its content, and `If-None-Match` can get 304. All other responses have `private, no-store`.
+    Responses identify the node's cluster in the header `X-Tally-Cluster`. If a request names another cluster in this
+    header, it fails with `wrong_cluster`.
 
-    The types are those of an ordinary JSON response, so that generated clients need no casts. `x-tally-other-content` has the
-    media types that `Accept` can ask for instead. `x-tally-int64-string` marks the integers that `int64=string` turns into strings.
+    Rules can allow reads and watches without a token. If such a GET request has `consistency=stale`, caches may share
+    its response, which contains `Cache-Control: public` and an ETag that is a hash of the content. If you send that
+    ETag in `If-None-Match` and the content is unchanged, the status is 304. All other responses are marked
+    `private, no-store`.
 
-    Every error is an `application/problem+json` (RFC 9457). `definite` says whether *this attempt* certainly changed
-    nothing; see docs/using/retries.md.
+    The schemas describe ordinary JSON responses, so that generated clients need no casts. `x-tally-other-content` lists
+    the other media types that you can request with `Accept`, and `x-tally-int64-string` marks the integers that
+    `int64=string` turns into strings.
 servers:
   - url: http://127.0.0.1:8101
     description: A node started without flags
@@ -42,43 +49,54 @@ security:
   - token: []
 tags:
   - name: counters
-    description: Read and change the counters of one group, or of many at once.
+    description: >-
+      Read and update the counters of one group, or of many groups at once; see docs/using/counters.md. Reservations are
+      described in docs/using/holds.md.
   - name: contributions
-    description: A counter remembers what each user gave, so that each user counts once; see docs/using/contributions.md.
+    description: >-
+      A counter can remember how much each user has contributed to it, so that each user counts only once; see
+      docs/using/contributions.md.
   - name: rankings
     description: |
-      Rank the contributors of a counter, or groups by one of their counters; see docs/using/rankings.md. Among equal values,
-      the entry that reached its value first comes first.
+      Rank the contributors of a counter, or rank groups by one of their counters; see docs/using/contributions.md. If
+      entries have equal values, the entry that reached its value first comes first.
 
-      The top of a ranking can be watched. A request with `wait` or `version` is a long poll. With `Accept: text/event-stream`
-      the response is a stream of server-sent events of the type `ranking`, each with a page as data. Without changes there is a
-      message of type `progress` at least every 9 s. If the watch is refused later, the last message has the type `expired`
-      (the token) or `error`, and a Problem as data.
+      You can watch the top of a ranking. A request with `wait` or `version` is a long poll. With
+      `Accept: text/event-stream`, the response is a stream of server-sent events of the type `ranking`, each of which
+      contains a page of the ranking. While nothing changes, the node sends a message of the type `progress` at least
+      every 9 seconds. If the node refuses to continue the stream, its last message contains a Problem. That message has
+      the type `expired` if the token has expired, and `error` otherwise.
   - name: queries
     description: |
       Read many groups and rankings at one revision; see docs/using/queries.md.
 
-      A query, and the read of a group, can be live; see docs/reference/queries.md. A request with `wait` or `version` is a long
-      poll. With `Accept: text/event-stream` the response is a stream of server-sent events. The first has the response as data. For a
-      query, later ones have `{"changed":{"<index>":<result>}}`, and for a group the response again. Messages of the types
-      `progress`, `expired` and `error` are as for rankings.
+      A query can be live, which means that you receive a new result when the data changes. So can the read of a group.
+      A request with `wait` or `version` is a long poll. With `Accept: text/event-stream`, the response is a stream of
+      server-sent events, and the first event contains the ordinary response. For a query, later events contain
+      `{"changed":{"<index>":<result>}}`. For a group, they contain the whole response again. Messages of the types
+      `progress`, `expired` and `error` mean the same as in the stream of a ranking.
   - name: watches
     description: |
-      Get every change once and in order. A long poll responds when there is an event after the position, or when the time
-      is over. Its response has the position for the next request.
+      Receive every change once and in order; see docs/using/watches.md.
 
-      With `Accept: text/event-stream` the response is a stream of server-sent events with one message for each revision. The
-      `data` of a message is the same as the response to a long poll. Its `id` is the position, which `Last-Event-ID` takes.
-      Without events there is a message of type `progress` at least every 9 s. When the token expires, the last message has
-      the type `expired`, no `id`, and a Problem as data.
+      A long poll responds as soon as there is an event after your position, or when its waiting time is over. The
+      response contains the position for your next request.
+
+      With `Accept: text/event-stream`, the response is a stream of server-sent events with one message for each
+      revision. The `data` of a message has the same form as the response to a long poll. Its `id` is the position,
+      which you can send in `Last-Event-ID` to resume the stream. While there are no events, the node sends a message of
+      the type `progress` at least every 9 seconds. When the token expires, the stream ends with a message of the type
+      `expired`, which contains a Problem and has no `id`.
   - name: cluster
-    description: Show the cluster and change its members.
+    description: Inspect the cluster and change its members; see docs/operating/members.md.
   - name: original
-    description: |
-      The server API of Tencent Cloud Chat, for programs written for it; see docs/using/original-api.md. All responses have status
-      200, even errors.
+    description: >-
+      The server API of Tencent Cloud Chat, for programs that were written for it; see docs/using/tencent.md. All
+      responses have status 200, even errors.
   - name: process
-    description: Show the state of one node. These need no token.
+    description: >-
+      Inspect one node, and load the files that it serves; see docs/operating/monitoring.md. Except for profiles, these
+      routes need no token.
 
 paths:
   /v1/groups/{group}/counters:
@@ -89,13 +107,14 @@ paths:
       x-tally-role: user
       tags: [counters]
       summary: Read some or all counters of a group
-      description: |
-        Keys that do not exist are absent. A group without counters has `modRevision` 0. The read can be live, as a query.
+      description: >-
+        Keys that do not exist are omitted from the response. A group without counters has the `modRevision` 0. Like a
+        query, this read can be live.
       parameters:
         - $ref: "#/components/parameters/KeysParameter"
         - name: user
           in: query
-          description: Add this user's contribution to each counter, in `contributions`.
+          description: Also return this user's contribution to each counter, in the field `contributions`.
           schema: {$ref: "#/components/schemas/User"}
         - $ref: "#/components/parameters/RankWait"
         - $ref: "#/components/parameters/VersionParameter"
@@ -108,7 +127,9 @@ paths:
           description: The counters of the group at one revision.
           headers:
             ETag:
-              description: The group's modRevision in quotation marks, for If-Match. A live read has none, and a public response has a hash.
+              description: >-
+                The group's `modRevision` in quotation marks, for use in `If-Match`. A live read has no ETag, and the
+                ETag of a public response is a hash of its content.
               schema: {type: string, pattern: '^"[0-9]+"$'}
             X-Request-Id: {$ref: "#/components/headers/RequestID"}
             Cache-Control: {$ref: "#/components/headers/CacheControl"}
@@ -127,7 +148,9 @@ paths:
       x-tally-role: user
       tags: [counters]
       summary: Set several counters
-      description: Other counters of the group stay as they are. Either all given counters are set or none.
+      description: >-
+        The write is atomic, so either all of the given counters are set or none. The group's other counters are
+        unchanged.
       parameters:
         - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IfMatch"
@@ -142,13 +165,13 @@ paths:
       x-tally-role: user
       tags: [counters]
       summary: Delete some or all counters of a group
-      description: |
-        Send either `key` or `all=true`. Keys that do not exist are no error, but an empty `key=` is.
+      description: >-
+        Send either `key` or `all=true`. It is not an error if a key does not exist, but an empty `key=` is rejected.
       parameters:
         - $ref: "#/components/parameters/KeysParameter"
         - name: all
           in: query
-          description: Delete every counter of the group, instead of some keys.
+          description: Delete every counter of the group, instead of the counters named in `key`.
           schema: {type: boolean, default: false}
         - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -164,7 +187,9 @@ paths:
       x-tally-role: user
       tags: [counters]
       summary: Increase several counters
-      description: Each counter by its own number. A counter that does not exist starts at 0. Either all change or none.
+      description: >-
+        Increases each counter by the amount that is given for it. A counter that does not exist starts at 0. The write
+        is atomic, so either all counters change or none.
       parameters:
         - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -181,7 +206,9 @@ paths:
       x-tally-role: user
       tags: [counters]
       summary: Decrease several counters
-      description: Each counter by its own number. A counter that does not exist starts at 0. Either all change or none.
+      description: >-
+        Decreases each counter by the amount that is given for it. A counter that does not exist starts at 0. The write
+        is atomic, so either all counters change or none.
       parameters:
         - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -199,7 +226,9 @@ paths:
       x-tally-role: user
       tags: [counters]
       summary: Read one counter
-      description: "The error is `counter_not_found` if it does not exist. `Accept: text/plain` gives just the number."
+      description: >-
+        If the counter does not exist, the error is `counter_not_found`. With `Accept: text/plain`, the response
+        contains only the number.
       parameters:
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/Int64Parameter"
@@ -209,7 +238,9 @@ paths:
           description: The counter.
           headers:
             ETag:
-              description: The group's modRevision in quotation marks, for If-Match. A public response has a hash.
+              description: >-
+                The group's `modRevision` in quotation marks, for use in `If-Match`. The ETag of a public response is a
+                hash of its content.
               schema: {type: string, pattern: '^"[0-9]+"$'}
             X-Request-Id: {$ref: "#/components/headers/RequestID"}
             Cache-Control: {$ref: "#/components/headers/CacheControl"}
@@ -245,7 +276,7 @@ paths:
       x-tally-role: user
       tags: [counters]
       summary: Delete one counter
-      description: A key that does not exist is no error.
+      description: It is not an error if the counter does not exist.
       parameters:
         - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -262,7 +293,8 @@ paths:
       x-tally-role: user
       tags: [counters]
       summary: Increase one counter
-      description: By `value`, or by 1 without a body. A counter that does not exist starts at 0.
+      description: >-
+        Increases the counter by `value`, or by 1 if the request has no body. A counter that does not exist starts at 0.
       parameters:
         - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -280,7 +312,8 @@ paths:
       x-tally-role: user
       tags: [counters]
       summary: Decrease one counter
-      description: By `value`, or by 1 without a body. A counter that does not exist starts at 0.
+      description: >-
+        Decreases the counter by `value`, or by 1 if the request has no body. A counter that does not exist starts at 0.
       parameters:
         - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -294,8 +327,10 @@ paths:
       operationId: batch
       x-tally-role: user
       tags: [counters]
-      summary: Batch changes of several groups, all or none
-      description: Operations are applied in order. An error has the index of its operation.
+      summary: Apply several operations atomically
+      description: >-
+        The operations can affect several groups, and are applied in order. If an operation fails, none is applied, and
+        the error contains the index of the failed operation.
       parameters:
         - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -338,11 +373,11 @@ paths:
       operationId: bulk
       x-tally-role: user
       tags: [counters]
-      summary: Send a bulk of independent changes
+      summary: Send many independent writes in one bulk request
       description: >-
-        Each change is a batch of its own, with its own idempotency key, permissions and result. No
-        order is promised. The status is 200 even if changes fail. A user can send 100 changes, and
-        each counts towards the rate limit.
+        Each change in the request is a separate batch, with its own idempotency key, permission check and result. The
+        changes can be applied in any order. The status is 200 even if some of them fail, so check each result. An end
+        user can send up to 100 changes, each of which counts towards the rate limit.
       parameters:
         - $ref: "#/components/parameters/Int64Parameter"
       requestBody:
@@ -364,7 +399,8 @@ paths:
                     required: [operations]
                     properties:
                       idempotencyKey:
-                        description: As the header `Idempotency-Key` of a batch.
+                        description: >-
+                          The idempotency key of this change. It works like the header `Idempotency-Key` of a batch.
                         type: string
                         minLength: 1
                         maxLength: 128
@@ -389,7 +425,9 @@ paths:
                   results:
                     type: array
                     items:
-                      description: Has either `revision` and `results`, or `error`.
+                      description: >-
+                        Contains `revision` and `results` if the change was applied, as the response to a batch does.
+                        Otherwise it contains the `error` that the change would have caused if it had been sent alone.
                       type: object
                       properties:
                         revision: {$ref: "#/components/schemas/Revision"}
@@ -398,14 +436,17 @@ paths:
                           items: {$ref: "#/components/schemas/OperationResult"}
                         error: {$ref: "#/components/schemas/Problem"}
                         retryAfter:
-                          description: As the header `Retry-After`, in seconds.
+                          description: The number of seconds to wait before a retry, like the header `Retry-After`.
                           type: integer
                           minimum: 1
                         busy:
-                          description: The node has too much work, so a request for this change alone would not help.
+                          description: >-
+                            True if the node is overloaded. Retry such changes together, because sending each in its own
+                            request would not help.
                           type: boolean
                         replayed:
-                          description: As the header `Idempotent-Replayed`.
+                          description: >-
+                            True if this is the result of an earlier attempt, like the header `Idempotent-Replayed`.
                           type: boolean
         default: {$ref: "#/components/responses/ProblemReply"}
 
@@ -414,8 +455,10 @@ paths:
       operationId: checkBatch
       x-tally-role: user
       tags: [counters]
-      summary: Check the form and the permissions of a batch, without applying it
-      description: It does not look at the counters, so the batch can still fail, at a bound for example.
+      summary: Validate a batch without applying it
+      description: >-
+        Checks that the batch is well formed, and that the caller has permission to send it. The check does not look at
+        the counters, so the batch can still fail, for example because it would cross a bound.
       parameters:
         - $ref: "#/components/parameters/Int64Parameter"
       requestBody:
@@ -448,7 +491,9 @@ paths:
       x-tally-role: user
       tags: [queries]
       summary: Read many groups and rankings at one revision, once or live
-      description: It counts as one read. A part that is refused or not ready has `error` in its place.
+      description: >-
+        The whole query counts as one read. If a part is refused or is not ready, the result of that part contains an
+        `error` instead of data.
       parameters:
         - $ref: "#/components/parameters/RankWait"
         - $ref: "#/components/parameters/VersionParameter"
@@ -465,10 +510,12 @@ paths:
               required: [reads]
               properties:
                 user:
-                  description: The default for `user` in all parts that take it.
+                  description: The default for `user` in all parts that accept that field.
                   $ref: "#/components/schemas/User"
                 reads:
-                  description: A user can name 100 parts. All parts together can ask for 2,000 entries of rankings.
+                  description: >-
+                    The parts of the query. An end user can send up to 100 parts. All parts together can request up to
+                    2,000 ranking entries.
                   type: array
                   minItems: 1
                   maxItems: 1000
@@ -496,15 +543,17 @@ paths:
       x-tally-role: user
       tags: [counters]
       summary: List the holds of a group
-      description: Their order does not change. A hold that begins or ends meanwhile can be missing.
+      description: >-
+        The order of the holds is stable. A hold that begins or ends while you page through the list can be missing from
+        it.
       parameters:
         - name: limit
           in: query
-          description: How many holds the response can have.
+          description: The maximum number of holds in the response.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
         - name: cursor
           in: query
-          description: "`next` of an earlier response, unchanged."
+          description: To get the next page, pass the `next` of the previous response unchanged.
           schema: {type: string}
         - $ref: "#/components/parameters/Int64Parameter"
       responses:
@@ -528,7 +577,7 @@ paths:
       x-tally-role: user
       tags: [counters]
       summary: Read one hold
-      description: A hold that has ended or never existed is `hold_not_found`.
+      description: If the hold has ended or never existed, the error is `hold_not_found`.
       parameters:
         - $ref: "#/components/parameters/Int64Parameter"
       responses:
@@ -547,7 +596,7 @@ paths:
       x-tally-role: service
       tags: [counters]
       summary: Release a hold, and undo its change
-      description: For ten minutes after a confirm, the error is `hold_confirmed`.
+      description: If the hold was confirmed within the last ten minutes, the error is `hold_confirmed`.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
       responses:
@@ -563,7 +612,7 @@ paths:
       x-tally-role: service
       tags: [counters]
       summary: Confirm a hold, and keep its change
-      description: If its time was up, the change is undone, and the error is `hold_not_found`.
+      description: If the hold has already expired, its change is undone, and the error is `hold_not_found`.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
@@ -590,7 +639,7 @@ paths:
       x-tally-role: user
       tags: [contributions]
       summary: Read a user's contribution
-      description: The value is 0 if there is none, also if the counter does not exist.
+      description: The value is 0 if the user has no contribution, or if the counter does not exist.
       parameters:
         - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/Int64Parameter"
@@ -604,7 +653,9 @@ paths:
       x-tally-role: user
       tags: [contributions]
       summary: Set a user's contribution
-      description: The counter changes by the difference, so the request can be repeated. 0 removes the contribution.
+      description: >-
+        The counter changes by the difference between the old and the new contribution, so it is safe to repeat the
+        request. The value 0 removes the contribution.
       parameters:
         - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -621,7 +672,7 @@ paths:
       x-tally-role: user
       tags: [contributions]
       summary: Remove a user's contribution
-      description: It is subtracted from the counter. A contribution that does not exist is no error.
+      description: The contribution is subtracted from the counter. It is not an error if the contribution does not exist.
       parameters:
         - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -639,7 +690,7 @@ paths:
       x-tally-role: user
       tags: [contributions]
       summary: Increase a user's contribution, and the counter
-      description: By `value`, or by 1 without a body.
+      description: Increases both by `value`, or by 1 if the request has no body.
       parameters:
         - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -660,13 +711,13 @@ paths:
       x-tally-role: service
       tags: [contributions]
       summary: List all contributions of a user
-      description: |
-        One request searches a bounded number of counters. If the response has `next`, send the same request with this `cursor`,
-        even if the list is empty.
+      description: >-
+        One request searches only a limited number of counters. If the response contains `next`, repeat the request with
+        that value as `cursor`, even if the list was empty.
       parameters:
         - name: limit
           in: query
-          description: How many contributions the response can have.
+          description: The maximum number of contributions in the response.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
         - $ref: "#/components/parameters/Cursor"
         - $ref: "#/components/parameters/Int64Parameter"
@@ -702,9 +753,10 @@ paths:
       x-tally-role: service
       tags: [contributions]
       summary: Remove all contributions of a user
-      description: |
-        One request removes up to 1,000 contributions, all or none. If the response has `next`, send the same request with this
-        `cursor`, even if nothing was removed. It can be repeated, and takes no idempotency key.
+      description: >-
+        One request atomically removes up to 1,000 contributions. If the response contains `next`, repeat the request
+        with that value as `cursor`, even if nothing was removed. The request is safe to retry, so it accepts no
+        idempotency key.
       parameters:
         - $ref: "#/components/parameters/Cursor"
       responses:
@@ -728,11 +780,11 @@ paths:
       operationId: createGuest
       security: []
       tags: [contributions]
-      summary: Get a guest, or renew its token
-      description: |
-        Without a token, the response has a new guest. With the token of a guest as bearer token, it has the same guest and a new
-        token. Tokens are valid for 365 days on all nodes. Nodes without `--guest-secret-file` respond with `route_not_found`. See
-        docs/using/visitors.md.
+      summary: Get a guest token for a visitor without an account, or renew it
+      description: >-
+        Without a token, the request creates a new guest. If you send a guest's token as the bearer token, the response
+        contains the same guest and a new token. A token is valid for 365 days on all nodes. A node that runs without
+        `--guest-secret-file` responds with `route_not_found`. See docs/using/access.md.
       responses:
         "200":
           description: The name of the guest, and its token.
@@ -757,7 +809,7 @@ paths:
       x-tally-role: user
       tags: [rankings]
       summary: Rank the contributors of a counter
-      description: A counter that does not exist has none.
+      description: If the counter does not exist, the ranking is empty.
       parameters:
         - $ref: "#/components/parameters/RankLimit"
         - $ref: "#/components/parameters/Order"
@@ -793,7 +845,9 @@ paths:
       x-tally-role: user
       tags: [rankings]
       summary: Read a ranking of groups
-      description: The error is `ranking_not_found` if it is not declared, and `ranking_not_ready` while this node builds it.
+      description: >-
+        The error is `ranking_not_found` if the ranking has not been declared, and `ranking_not_ready` while this node
+        is still building it.
       parameters:
         - $ref: "#/components/parameters/RankLimit"
         - $ref: "#/components/parameters/Order"
@@ -825,7 +879,7 @@ paths:
       x-tally-role: service
       tags: [rankings]
       summary: Declare a ranking of groups, or replace it
-      description: It can be repeated, and takes no idempotency key. A cluster has up to 64 rankings.
+      description: The request is safe to retry, so it accepts no idempotency key. A cluster can have up to 64 rankings.
       requestBody:
         required: true
         content:
@@ -857,7 +911,7 @@ paths:
       x-tally-role: service
       tags: [rankings]
       summary: Delete a ranking of groups
-      description: The counters stay. A ranking that does not exist is no error.
+      description: The counters are not affected. It is not an error if the ranking does not exist.
       responses:
         "200":
           description: The ranking does not exist any more.
@@ -878,7 +932,7 @@ paths:
       x-tally-role: service
       tags: [rankings]
       summary: List the rankings of groups
-      description: Sorted by name. Rankings that the caller may not read are absent.
+      description: The rankings are sorted by name. Rankings that the caller may not read are omitted.
       responses:
         "200":
           description: The rankings.
@@ -901,7 +955,8 @@ paths:
                         prefix: {$ref: "#/components/schemas/RankingPrefix"}
                         key: {$ref: "#/components/schemas/Key"}
                         ready:
-                          description: False while this node builds the ranking. `count` is then incomplete.
+                          description: >-
+                            False while this node is still building the ranking. `count` is incomplete until then.
                           type: boolean
                         count: {$ref: "#/components/schemas/Count"}
         default: {$ref: "#/components/responses/ProblemReply"}
@@ -912,23 +967,23 @@ paths:
       x-tally-role: service
       tags: [counters]
       summary: List groups
-      description: Sorted by the bytes of their IDs. Groups without counters do not exist.
+      description: The groups are sorted by the bytes of their IDs. A group exists only while it has counters.
       parameters:
         - name: prefix
           in: query
-          description: Only groups whose ID starts with this.
+          description: List only the groups whose ID starts with this text.
           schema: {type: string}
         - name: limit
           in: query
-          description: How many groups the response can have.
+          description: The maximum number of groups in the response.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
         - name: cursor
           in: query
-          description: "`next` of an earlier response, unchanged."
+          description: To get the next page, pass the `next` of the previous response unchanged.
           schema: {type: string}
         - name: counters
           in: query
-          description: Whether the groups have their counters.
+          description: Also return the counters of each group.
           schema: {type: boolean, default: false}
         - $ref: "#/components/parameters/Int64Parameter"
       responses:
@@ -964,25 +1019,25 @@ paths:
       x-tally-role: service
       tags: [counters]
       summary: Delete all groups with a prefix
-      description: |
-        One request deletes up to 1,000 groups, all or none. If the response has `next`, send the same request with this `cursor`.
-        It can be repeated, and takes no idempotency key.
+      description: >-
+        One request atomically deletes up to 1,000 groups. If the response contains `next`, repeat the request with that
+        value as `cursor`. The request is safe to retry, so it accepts no idempotency key.
       parameters:
         - name: prefix
           in: query
-          description: Only groups whose ID starts with this. It must not be empty.
+          description: Delete the groups whose ID starts with this text, which must not be empty.
           schema: {type: string, minLength: 1}
         - name: all
           in: query
-          description: Delete every group, instead of a prefix.
+          description: Delete every group, instead of the groups with a prefix.
           schema: {type: boolean, default: false}
         - name: limit
           in: query
-          description: How many groups one request deletes at most.
+          description: The maximum number of groups that one request deletes.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}
         - name: cursor
           in: query
-          description: "`next` of an earlier response, unchanged."
+          description: To get the next page, pass the `next` of the previous response unchanged.
           schema: {type: string}
       responses:
         "200":
@@ -1013,13 +1068,14 @@ paths:
       parameters:
         - name: after
           in: query
-          description: |
-            The `cursor` of an earlier watch or the `revision` of any response, to get all later events. `now` starts with the next
-            event. Without it the first event is a `reset` with the state of the group.
+          description: >-
+            Where the watch starts. Pass the `cursor` of an earlier watch, or the `revision` of any response, to receive
+            all later events. Pass `now` to start with the next event. Without this parameter, the first event is a
+            `reset` that contains the state of the group.
           schema: {type: string, pattern: '^(now|(0|[1-9][0-9]*)(-[0-9a-f]{8})?)$'}
         - name: cursor
           in: query
-          description: The `cursor` of an earlier response, as for the other watches. It overrides `after`.
+          description: The `cursor` of an earlier response, as on the other watch routes. It overrides `after`.
           schema: {type: string}
         - $ref: "#/components/parameters/Wait"
         - $ref: "#/components/parameters/Confirms"
@@ -1050,14 +1106,15 @@ paths:
       operationId: watchGroups
       x-tally-role: user
       tags: [watches]
-      summary: Watch up to 1,000 groups, or all with a prefix, on one connection
-      description: |
-        Name either groups or a prefix. A prefix needs the role `service`. Its watch has no `reset`: without a cursor it starts
-        with the next event, and if the node no longer has all events after the cursor, the response is 410 `position_too_old`.
+      summary: Watch up to 1,000 groups, or all groups with a prefix
+      description: >-
+        Specify either groups or a prefix. Watching a prefix requires the role `service`, and never produces a `reset`.
+        Without a cursor, a prefix watch starts with the next event. If the node no longer has all events after the
+        cursor, the request fails with status 410 and `position_too_old`.
       parameters:
         - name: group
           in: query
-          description: A group ID; repeat the parameter for several.
+          description: A group ID. Repeat the parameter to watch several groups.
           style: form
           explode: true
           schema:
@@ -1068,18 +1125,23 @@ paths:
             items: {$ref: "#/components/schemas/GroupID"}
         - name: prefix
           in: query
-          description: Watch all groups whose ID starts with this, also new ones. An empty prefix means all groups.
+          description: >-
+            Watch all groups whose ID starts with this text, including groups that are created later. An empty prefix
+            means all groups.
           schema: {type: string}
         - name: cursor
           in: query
-          description: |
-            `cursor` of an earlier response, unchanged. Groups that were watched then continue. All others begin with a `reset`. For
-            a prefix, the `revision` of any response is a cursor, too.
+          description: >-
+            The `cursor` of an earlier response, unchanged. The groups that the earlier request watched continue from
+            there, and any other group begins with a `reset`. For a prefix, you can also pass the `revision` of any
+            response.
           schema: {$ref: "#/components/schemas/WatchCursor"}
         - name: since
           in: query
-          description: |
-            With `prefix`: start with the first change at or after this time, unless there is a cursor. The nodes need `--history`.
+          description: >-
+            With `prefix`, start with the first change at or after this time. The parameter is ignored if the request
+            has a cursor. The history must still contain every change since then. A time in the future is treated as
+            now.
           schema: {type: string, format: date-time}
         - $ref: "#/components/parameters/Wait"
         - $ref: "#/components/parameters/Confirms"
@@ -1094,8 +1156,10 @@ paths:
       operationId: watchGroupsByBody
       x-tally-role: user
       tags: [watches]
-      summary: Watch up to 1,000 groups or some of their counters
-      description: Like GET, for many groups, and to watch only some keys of a group.
+      summary: Watch up to 1,000 groups, or some of their counters, listed in the body
+      description: >-
+        Works like `GET /v1/watch`. Use it if the groups do not fit into a URL, or to watch only some counters of a
+        group.
       parameters:
         - $ref: "#/components/parameters/Wait"
         - $ref: "#/components/parameters/Confirms"
@@ -1123,7 +1187,8 @@ paths:
                     properties:
                       group: {$ref: "#/components/schemas/GroupID"}
                       keys:
-                        description: The keys to watch; all if absent.
+                        description: >-
+                          The keys of the counters to watch. Omit this field to watch all counters of the group.
                         type: array
                         minItems: 1
                         maxItems: 100
@@ -1140,10 +1205,14 @@ paths:
       x-tally-role: service
       tags: [cluster]
       summary: Find the nodes and the leader
-      description: For clients. A token with the claim `groups` or `may` is allowed, too.
+      description: >-
+        Clients use this route to discover the nodes. It also accepts a token that is restricted by the claim `groups`
+        or `may`.
       responses:
         "200":
-          description: The members that this node knows. A restored node that waits for the old cluster to stop names no member and no cluster.
+          description: >-
+            The members that this node knows. While a restored node waits for the old cluster to stop, it reports no
+            members and no cluster ID.
           headers:
             X-Request-Id: {$ref: "#/components/headers/RequestID"}
           content:
@@ -1170,10 +1239,11 @@ paths:
       operationId: openSocket
       security: []
       tags: [watches]
-      summary: Carry live queries and watches of groups on one WebSocket
-      description: |
-        The handshake of a WebSocket (RFC 6455). It needs no token, because that comes in the first message. A request with an
-        `Origin` that may not change anything is refused. docs/using/socket.md describes the messages.
+      summary: Open a WebSocket for live queries and watches of groups
+      description: >-
+        The WebSocket handshake (RFC 6455). The request needs no token, because the client sends its token in the first
+        message. The handshake is refused if its `Origin` is not allowed to write. docs/reference/websocket.md describes
+        the messages.
       parameters:
         - $ref: "#/components/parameters/Int64Parameter"
       responses:
@@ -1186,7 +1256,7 @@ paths:
       operationId: readCluster
       x-tally-role: admin
       tags: [cluster]
-      summary: Show the cluster
+      summary: Show the state of the cluster and of its members
       responses:
         "200": {$ref: "#/components/responses/ClusterReply"}
         default: {$ref: "#/components/responses/ProblemReply"}
@@ -1200,11 +1270,11 @@ paths:
       parameters:
         - name: prefix
           in: query
-          description: Only active groups whose ID starts with this.
+          description: List only the active groups whose ID starts with this text.
           schema: {type: string}
         - name: limit
           in: query
-          description: How many active groups the response can have.
+          description: The maximum number of active groups in the response.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 10}
       responses:
         "200":
@@ -1221,24 +1291,26 @@ paths:
       operationId: readUsage
       x-tally-role: admin
       tags: [cluster]
-      summary: Measure the memory of groups by the next part of their IDs
-      description: One response measures up to 50,000 groups. Add up the parts and totals of all pages.
+      summary: Show how much memory the groups under each prefix use
+      description: >-
+        The groups are divided into parts by the next segment of their IDs, as `tally usage` does. One request measures
+        up to 50,000 groups, so add up the parts and the totals of all pages.
       parameters:
         - name: prefix
           in: query
-          description: Only groups whose ID starts with this.
+          description: Measure only the groups whose ID starts with this text.
           schema: {type: string}
         - name: separators
           in: query
-          description: The printable ASCII characters that end a part.
+          description: The printable ASCII characters that end a segment of a group ID.
           schema: {type: string, minLength: 1, maxLength: 16, default: ":/"}
         - name: depth
           in: query
-          description: How many separators after the prefix a part includes.
+          description: The number of segments after `prefix` by which the groups are divided into parts.
           schema: {type: integer, minimum: 1, maximum: 16, default: 1}
         - name: limit
           in: query
-          description: How many of the largest parts the response has.
+          description: How many of the largest parts to return.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 20}
         - $ref: "#/components/parameters/Cursor"
       responses:
@@ -1268,7 +1340,7 @@ paths:
               properties:
                 id: {$ref: "#/components/schemas/NodeID"}
                 peerAddr:
-                  description: Host and port at which the other nodes reach it.
+                  description: The host and port at which the other nodes can reach the new node.
                   type: string
                 voter:
                   type: boolean
@@ -1288,7 +1360,7 @@ paths:
       x-tally-role: admin
       tags: [cluster]
       summary: Remove a member from the cluster
-      description: Its ID can never be used by another node.
+      description: No other node can ever use the removed member's ID.
       responses:
         "200": {$ref: "#/components/responses/ClusterReply"}
         default: {$ref: "#/components/responses/ProblemReply"}
@@ -1300,8 +1372,8 @@ paths:
       tags: [cluster]
       summary: Transfer leadership
       description: >-
-        To the given member, or to any other voter without a body. The transfer does not last if a
-        healthy voter has a higher `leaderPriority`.
+        Transfers leadership to the given member, or to any other voter if the request has no body. If a healthy voter
+        has a higher `leaderPriority`, the new leader does not stay the leader.
       requestBody:
         required: false
         content:
@@ -1323,8 +1395,8 @@ paths:
       tags: [cluster]
       summary: Raise the cluster level after an upgrade, or hold it
       description: >-
-        Without a body, the level rises to the highest one that all members know. This cannot be
-        undone.
+        Without a body, the request raises the level at once to the highest level that all members support. This cannot
+        be undone.
       requestBody:
         required: false
         content:
@@ -1334,7 +1406,7 @@ paths:
               additionalProperties: false
               properties:
                 hold:
-                  description: Keep the level as it is until the next request without this.
+                  description: Keep the current level until a later request without `hold` raises it.
                   type: boolean
                   default: false
       responses:
@@ -1348,9 +1420,10 @@ paths:
       tags: [cluster]
       summary: Download a backup of the whole cluster
       description: >-
-        One consistent copy with every change that was acknowledged before the request, or with
-        `consistency=stale` what this node has. `tally restore` reads it. It ends with the SHA-256 of
-        everything before. If that does not match, the backup is incomplete.
+        The backup is a consistent copy that contains every write that was acknowledged before the request. With
+        `consistency=stale`, it contains this node's data instead, and the request works without a quorum. Use
+        `tally restore` to restore it. A backup ends with the SHA-256 of all preceding bytes. If that checksum does not
+        match, the backup is incomplete.
       parameters:
         - $ref: "#/components/parameters/Consistency"
       responses:
@@ -1368,20 +1441,29 @@ paths:
       operationId: profile
       x-tally-role: admin
       tags: [process]
-      summary: Download one of Go's profiles of this node
-      description: "`go tool pprof` reads it. `profile` is that of the CPU."
+      summary: Download a Go profile of this node
+      description: >-
+        Open the profile with `go tool pprof`. The name `profile` selects the CPU profile. To see how another profile
+        changes over time, download it twice, and compare the files with
+        `go tool pprof -diff_base first.pprof second.pprof`.
       parameters:
         - name: seconds
           in: query
-          description: For how long the CPU is profiled. Without it, 30 seconds.
+          description: >-
+            The duration of the CPU profile. The default is 30 seconds. The other profiles do not accept this parameter.
           schema: {type: integer, minimum: 1, maximum: 300}
         - name: debug
           in: query
-          description: With 1, the profile is text. With 2, `goroutine` lists the stack and state of each goroutine. The CPU profile ignores it.
+          description: >-
+            With 1, the profile is returned as text. With 2, the profile `goroutine` lists the stack and state of each
+            goroutine. The node pauses while it collects these stacks, so prefer 1 on a node with many connections. The
+            CPU profile ignores this parameter.
           schema: {type: integer, minimum: 0}
         - name: gc
           in: query
-          description: With 1, the node runs a garbage collection first, so that `heap` is up to date. The CPU profile ignores it.
+          description: >-
+            With 1, the node first runs a garbage collection, so that the profile `heap` is up to date. The CPU profile
+            ignores this parameter.
           schema: {type: integer, minimum: 0}
       responses:
         "200":
@@ -1400,7 +1482,9 @@ paths:
       x-tally-role: service
       tags: [original]
       summary: Set, increase or decrease counters of a group
-      description: Either all change or none. The response has the new values in the order of the request.
+      description: >-
+        The write is atomic, so either all counters change or none. The response lists the new values in the order of
+        the request.
       parameters:
         - $ref: "#/components/parameters/SDKAppID"
         - $ref: "#/components/parameters/Identifier"
@@ -1434,7 +1518,9 @@ paths:
       x-tally-role: service
       tags: [original]
       summary: Read some or all counters of a group
-      description: Keys that do not exist are absent. The response has the order of the request, or is sorted by key.
+      description: >-
+        Keys that do not exist are omitted. The counters are listed in the order of the request, or sorted by key if the
+        request names no keys.
       parameters:
         - $ref: "#/components/parameters/SDKAppID"
         - $ref: "#/components/parameters/Identifier"
@@ -1452,7 +1538,7 @@ paths:
               properties:
                 GroupId: {$ref: "#/components/schemas/GroupID"}
                 GroupCounterKeys:
-                  description: All if absent or empty.
+                  description: The keys to read. If this field is absent or empty, all counters are read.
                   type: array
                   minItems: 0
                   maxItems: 100
@@ -1468,7 +1554,7 @@ paths:
       x-tally-role: service
       tags: [original]
       summary: Delete some or all counters of a group
-      description: Keys that do not exist are no error.
+      description: It is not an error if a key does not exist.
       parameters:
         - $ref: "#/components/parameters/SDKAppID"
         - $ref: "#/components/parameters/Identifier"
@@ -1487,7 +1573,7 @@ paths:
               properties:
                 GroupId: {$ref: "#/components/schemas/GroupID"}
                 GroupCounterKeys:
-                  description: All if absent.
+                  description: The keys to delete. If this field is absent, all counters are deleted.
                   type: array
                   minItems: 1
                   maxItems: 100
@@ -1502,10 +1588,10 @@ paths:
       operationId: livez
       security: []
       tags: [process]
-      summary: Is the process alive?
+      summary: Check that the process is alive
       responses:
         "200":
-          description: Yes.
+          description: The process is alive.
           content:
             text/plain:
               schema: {type: string, const: "ok\n"}
@@ -1516,10 +1602,11 @@ paths:
       operationId: readyz
       security: []
       tags: [process]
-      summary: Is the node ready for reads?
-      description: |
-        The last line is `ok` or `not ready`. Before it there is a line for each failed check, or for every check with
-        `?verbose`: `[+]leader n1`, `[-]caught_up applied 10, committed 500`.
+      summary: Check that the node is ready for reads
+      description: >-
+        The last line of the response is `ok` or `not ready`. It is preceded by one line for each failed check, such as
+        `[-]caught_up applied 10, committed 500`. With `?verbose`, the checks that passed are listed too, such as
+        `[+]leader n1`.
       parameters:
         - {$ref: "#/components/parameters/Verbose"}
       responses:
@@ -1532,10 +1619,10 @@ paths:
       operationId: readyzWrites
       security: []
       tags: [process]
-      summary: Is the node ready for reads and writes?
-      description: |
-        Like `/readyz`, with one more check: `[-]disk` means that the leader refuses changes because disks are nearly
-        full.
+      summary: Check that the node is ready for reads and writes
+      description: >-
+        Works like `/readyz`, with one more check. The line `[-]disk` means that the leader refuses writes because disks
+        are nearly full.
       parameters:
         - {$ref: "#/components/parameters/Verbose"}
       responses:
@@ -1548,7 +1635,7 @@ paths:
       operationId: metrics
       security: []
       tags: [process]
-      summary: Metrics for Prometheus
+      summary: Read the node's Prometheus metrics
       responses:
         "200":
           description: All metrics of the node.
@@ -1562,7 +1649,7 @@ paths:
       operationId: openapi
       security: []
       tags: [process]
-      summary: This description
+      summary: Download the OpenAPI description
       responses:
         "200":
           description: OpenAPI 3.1.
@@ -1576,10 +1663,10 @@ paths:
       operationId: script
       security: []
       tags: [process]
-      summary: The JavaScript module that defines the elements tally-like and tally-count
+      summary: Load the JavaScript module that defines the elements tally-like and tally-count
       responses:
         "200": {$ref: "#/components/responses/FileReply"}
-        "304": {description: The client has this version.}
+        "304": {description: The client already has this version.}
         default: {$ref: "#/components/responses/ProblemReply"}
 
   /console:
@@ -1587,7 +1674,7 @@ paths:
       operationId: redirectToConsole
       security: []
       tags: [process]
-      summary: Go to /console/
+      summary: Redirect to the web console
       responses:
         "308":
           description: The page is at /console/.
@@ -1598,7 +1685,7 @@ paths:
       operationId: console
       security: []
       tags: [process]
-      summary: The cluster and its groups as a web page
+      summary: Open the web console
       responses:
         "200":
           description: The page.
@@ -1612,7 +1699,7 @@ paths:
       operationId: consoleAsset
       security: []
       tags: [process]
-      summary: A script, style sheet or image of the page
+      summary: Load a script, style sheet or image of the console
       responses:
         "200": {$ref: "#/components/responses/FileReply"}
         default: {$ref: "#/components/responses/ProblemReply"}
@@ -1623,7 +1710,7 @@ paths:
       operationId: consoleClient
       security: []
       tags: [process]
-      summary: A module of the JavaScript client, for the page
+      summary: Load a module of the JavaScript client for the console
       responses:
         "200": {$ref: "#/components/responses/FileReply"}
         default: {$ref: "#/components/responses/ProblemReply"}
@@ -1636,7 +1723,7 @@ paths:
       operationId: consoleClientPart
       security: []
       tags: [process]
-      summary: A module in a folder of the JavaScript client, for the page
+      summary: Load a module from a folder of the JavaScript client for the console
       responses:
         "200": {$ref: "#/components/responses/FileReply"}
         default: {$ref: "#/components/responses/ProblemReply"}
@@ -1646,7 +1733,7 @@ paths:
       operationId: welcome
       security: []
       tags: [process]
-      summary: Five lines to paste into a terminal
+      summary: Get five example commands to paste into a terminal
       responses:
         "200":
           description: Commands with this node's address.
@@ -1662,13 +1749,17 @@ components:
       scheme: bearer
       bearerFormat: JWT
       description: |
-        With `--identity jwt`, `sub` is the user, `role` is `user` (the default), `service` or `admin`, and `exp` is
-        required. `x-tally-role` is the lowest role that may call an operation. Two optional claims narrow the role:
-        `groups`, a list of patterns such as `room:*` or `user:{sub}`, and `may`, some of `read`, `watch`, `increase`,
-        `decrease`, `set`, `delete` and `list`. Without a valid token the status is 401, and if the token does not allow the
-        request 403. With `--identity none` everybody may do everything.
-        The role `user` may do only what a rule in `--user-rules-file` allows, and the claims can only narrow that.
-        With `--usersig-users`, a UserSig is accepted too, with the role `user`.
+        With `--identity jwt`, callers send a JWT. Its claim `sub` names the user, `role` is `user` (the default),
+        `service` or `admin`, and `exp` is required. The `x-tally-role` of an operation is the lowest role that may call
+        it. The status is 401 without a valid token, and 403 if the token does not allow the request.
+
+        Two optional claims restrict a token further. `groups` is a list of patterns such as `room:*` or `user:{sub}`.
+        `may` lists the allowed actions, out of `read`, `watch`, `increase`, `decrease`, `set`, `delete` and `list`. The
+        role `user` may do only what a rule in `--user-rules-file` allows, and these claims can only restrict that
+        further.
+
+        With `--usersig-users`, nodes also accept a UserSig, and give its caller the role `user`. With
+        `--identity none`, every caller may do everything.
 
   parameters:
     File:
@@ -1714,40 +1805,47 @@ components:
     RankLimit:
       name: limit
       in: query
-      description: How many entries the response can have.
+      description: The maximum number of entries in the response.
       schema: {type: integer, minimum: 1, maximum: 1000, default: 10}
     Order:
       name: order
       in: query
-      description: "`desc` puts the greatest value first, `asc` the smallest."
+      description: "`desc` puts the largest value first, and `asc` puts the smallest value first."
       schema: {type: string, enum: [desc, asc], default: desc}
     Around:
       name: around
       in: query
-      description: The user or group in the middle of the page. If it is not ranked, the page is empty. It excludes `cursor`.
+      description: >-
+        Return the page that has this user or group in its middle. If the user or group is not ranked, the page is
+        empty. This parameter cannot be combined with `cursor`.
       schema: {type: string, minLength: 1}
     RankWait:
       name: wait
       in: query
-      description: |
-        Makes the request a long poll, which waits this long for a response that differs from `version`: from `0s` to `5m`, or 30
-        seconds if only `version` is given. It excludes the parameters `around` and `cursor`.
+      description: >-
+        Makes the request a long poll, which waits up to this long for a response that differs from `version`. The range
+        is `0s` to `5m`. If you send only `version`, the request waits for 30 seconds. This parameter cannot be combined
+        with `around` or `cursor`.
       schema: {type: string}
     VersionParameter:
       name: version
       in: query
-      description: "`version` of the response that the client has. If it is absent or empty, a long poll responds at once."
+      description: >-
+        The `version` of the response that the client already has. If it is absent or empty, a long poll responds at
+        once.
       allowEmptyValue: true
       schema: {type: string, pattern: "^([0-9a-f]{16})?$"}
     Cursor:
       name: cursor
       in: query
-      description: "`next` of an earlier response, unchanged."
+      description: To get the next page, pass the `next` of the previous response unchanged.
       schema: {type: string}
     KeysParameter:
       name: key
       in: query
-      description: A key. Repeat the parameter for several. A read without it has all counters.
+      description: >-
+        The key of a counter. Repeat the parameter for several counters. A read without this parameter returns all
+        counters.
       style: form
       explode: true
       schema:
@@ -1758,87 +1856,100 @@ components:
     Consistency:
       name: consistency
       in: query
-      description: |
-        `linearizable` includes every change that any node acknowledged before the request. `stale` is faster and returns what
-        this node has applied, which `revision` tells.
+      description: >-
+        A `linearizable` read includes every write that any node acknowledged before the request. A `stale` read is
+        faster, but returns only what this node has applied so far. The `revision` of the response tells you how far
+        that is.
       schema: {type: string, enum: [linearizable, stale], default: linearizable}
     Int64Parameter:
       name: int64
       in: query
-      description: |
-        The JSON type of values in the response. Use `string` in JavaScript, whose numbers lose digits beyond 2^53. Generated
-        types describe only `number`.
+      description: >-
+        The JSON type of the values in the response. Use `string` in JavaScript, whose numbers lose precision beyond
+        2^53. Generated types describe only `number`.
       schema: {type: string, enum: [number, string], default: number}
     Wait:
       name: wait
       in: query
-      description: |
-        How long a long poll waits for an event, from `0s` to `5m`. Without it, up to 2 s are added to the default at
-        random. Streams do not take it.
+      description: >-
+        How long a long poll waits for an event, from `0s` to `5m`. If you omit this parameter, the node adds a random
+        time of up to 2 seconds to the default. Streams do not accept it.
       schema: {type: string, default: 30s}
     Confirms:
       name: confirms
       in: query
-      description: Also send an event `confirm` for each counter of a hold that is confirmed.
+      description: When a hold is confirmed, also send a `confirm` event for each of its counters.
       schema: {type: boolean, default: false}
     Once:
       name: once
       in: query
-      description: Also send an event `once` for each ID that a batch records in the groups, from cluster level 7 on.
+      description: Also send a `once` event for each deduplication ID that a batch records in the watched groups.
       schema: {type: boolean, default: false}
     LastEventID:
       name: Last-Event-ID
       in: header
-      description: The `id` of the last message, to resume a stream. It overrides the position in the URL or the body.
+      description: >-
+        To resume a stream, send the `id` of the last message that you received. It overrides the position in the URL or
+        the body.
       schema: {type: string}
     Prefer:
       name: Prefer
       in: header
-      description: "`wait=30` is the same as the parameter `wait`, in seconds (RFC 7240). The parameter overrides it. The maximum is 300. With `events=4096`, a long poll of a prefix gets that many events instead of 512, plus the rest of the last revision. The range is 512 to 4096."
+      description: >-
+        Preferences as in RFC 7240. `wait=30` has the same effect as the query parameter `wait`, but is given in
+        seconds, up to 300. The query parameter overrides it. With `events=4096`, a long poll of a prefix returns up to
+        that many events instead of 512, plus the remaining events of the last revision. The range of `events` is 512 to
+        4096.
       schema: {type: string}
     IfMatch:
       name: If-Match
       in: header
-      description: Change the group only if its modRevision still is this ETag. Otherwise the error is `revision_mismatch`.
+      description: >-
+        Apply the write only if the group's `modRevision` still equals this ETag. Otherwise the error is
+        `revision_mismatch`.
       schema: {type: string, examples: ['"42"', 'W/"42"']}
     IfChanged:
       name: If-None-Match
       in: header
-      description: ETags of earlier reads. If the group still has one of them, the status is 304, except with `user`.
+      description: >-
+        ETags of earlier reads. If one of them is still the group's ETag, the status is 304. That does not apply to a
+        read with `user`.
       schema: {type: string}
     IfPublicChanged:
       name: If-None-Match
       in: header
-      description: ETags of earlier stale reads without a token. If the response would have one of them, the status is 304.
+      description: >-
+        ETags of earlier stale reads without a token. If the response would have one of these ETags, the status is 304.
       schema: {type: string}
     IfNoneMatch:
       name: If-None-Match
       in: header
-      description: Change the group only if it has no counters. Otherwise the error is `revision_mismatch`.
+      description: Apply the write only if the group has no counters. Otherwise the error is `revision_mismatch`.
       schema: {type: string, enum: ["*"]} # with const, openapi-python-client omits the operation
     IdempotencyKey:
       name: Idempotency-Key
       in: header
-      description: |
-        Always send a key, even if you never retry: HTTP libraries resend requests silently.
-        A request and its retries with the same key count once, on any node, and get the same result. This always holds for a
-        UUIDv7 (RFC 9562), and for any other key while it is remembered. Keys of different users are different keys.
-        From cluster level 4 on, a key in quotation marks is the same as without them.
+      description: >-
+        Always send a key, even if your code never retries, because HTTP libraries can resend a request silently. A
+        request and its retries with the same key are applied only once, whichever nodes receive them, and return the
+        same result. This always holds for a UUIDv7 (RFC 9562). For any other key, it holds while the cluster remembers
+        the key. Each user's keys are separate from those of other users. Quotation marks around a key are ignored.
       schema: {type: string, minLength: 1, maxLength: 128}
     SDKAppID:
       name: sdkappid
       in: query
-      description: The application. If the node verifies UserSigs, this, identifier and usersig are required.
+      description: >-
+        The ID of the application. If the node verifies UserSigs, `sdkappid`, `identifier` and `usersig` are required.
       schema: {type: string}
     Identifier:
       name: identifier
       in: query
-      description: The caller, an administrator of the application.
+      description: The name of the caller, which must be an administrator of the application.
       schema: {type: string}
     UserSig:
       name: usersig
       in: query
-      description: The identifier's signature.
+      description: The UserSig that was issued for `identifier`.
       schema: {type: string}
     Random:
       name: random
@@ -1848,16 +1959,20 @@ components:
     ContentType:
       name: contenttype
       in: query
-      description: The body is JSON even without the header Content-Type.
+      description: With `json`, the body is read as JSON even if the request has no `Content-Type` header.
       schema: {type: string, enum: [json, ""]}
 
   headers:
     RequestID:
-      description: The X-Request-Id of the request if it was visible ASCII of at most 128 bytes, otherwise a new one. A response that caches may share has `public`.
+      description: >-
+        The `X-Request-Id` of the request, if that consisted of at most 128 visible ASCII characters. Otherwise the node
+        generates an ID. In a response that caches may share, the value is `public`.
       required: true
       schema: {type: string, pattern: "^[!-~]{1,128}$"}
     CacheControl:
-      description: "`public, max-age=1` for a stale read without a token (`--public-max-age`), otherwise `private, no-store`."
+      description: >-
+        The value is `public, max-age=1` for a stale read without a token, and `private, no-store` otherwise. The flag
+        `--public-max-age` sets the maximum age.
       schema:
         type: string
         x-go-type: string # oapi-codegen cannot decode a header into a union
@@ -1869,19 +1984,22 @@ components:
       description: The waiting time, if it came from `Prefer`.
       schema: {type: string, pattern: "^wait=[0-9]+$"}
     Replayed:
-      description: This is the result or the error of an earlier attempt with the same idempotency key.
+      description: >-
+        Present if the response is the stored result or error of an earlier attempt with the same idempotency key.
       schema: {type: string, const: "true"}
     RetryAfter:
-      description: Seconds to wait before a retry.
+      description: The number of seconds to wait before a retry.
       schema: {type: string, pattern: "^[1-9][0-9]*$"}
 
     RateLimit:
-      description: |
-        What is left of the caller's limit: `r` calls within the next `t` seconds (draft-ietf-httpapi-ratelimit-headers-11,
-        section 4). Only callers with a limit get it.
+      description: >-
+        What remains of the caller's rate limit, which is `r` calls within the next `t` seconds
+        (draft-ietf-httpapi-ratelimit-headers-11, section 4). Only callers that have a rate limit receive this header.
       schema: {type: string, pattern: '^"(mutations|reads|stale-reads)";r=[0-9]+;t=[1-9][0-9]*$'}
     RateLimitPolicy:
-      description: "The caller's limit: `q` calls in any `w` seconds (the same draft, section 3)."
+      description: >-
+        The caller's rate limit, which is `q` calls in any `w` seconds (draft-ietf-httpapi-ratelimit-headers-11, section
+        3).
       schema: {type: string, pattern: '^"(mutations|reads|stale-reads)";q=[1-9][0-9]*;w=[1-9][0-9]*$'}
 
   requestBodies:
@@ -1895,7 +2013,7 @@ components:
             required: [counters]
             properties:
               counters:
-                description: Keys with new values, or with the numbers by which they increase or decrease.
+                description: For each key, the counter's new value, or the amount by which to increase or decrease it.
                 type: object
                 minProperties: 1
                 maxProperties: 20
@@ -1992,21 +2110,21 @@ components:
               user: {$ref: "#/components/schemas/User"}
               revision: {$ref: "#/components/schemas/Revision"}
               value:
-                description: The user's contribution, 0 if there is none.
+                description: The user's contribution, or 0 if there is none.
                 $ref: "#/components/schemas/Value"
               counter:
-                description: The value of the counter, 0 if it does not exist.
+                description: The value of the counter, or 0 if it does not exist.
                 $ref: "#/components/schemas/Value"
               contributors:
                 description: How many users have a contribution to the counter.
                 $ref: "#/components/schemas/Count"
               expires:
-                description: When the contribution is undone. Absent if never.
+                description: When the contribution expires and is undone. Absent if it never expires.
                 type: string
                 format: date-time
               changed: {$ref: "#/components/schemas/Changed"}
               others:
-                description: The other counters in `exclusive`.
+                description: The user's contributions to the other counters that the request named in `exclusive`.
                 $ref: "#/components/schemas/Contributions"
     EndOfHold:
       description: The hold has ended.
@@ -2025,7 +2143,9 @@ components:
               revision: {$ref: "#/components/schemas/Revision"}
               endedHolds: {$ref: "#/components/schemas/EndedHolds"}
     Removal:
-      description: The named keys that existed, or how many counters were deleted if the request named none.
+      description: >-
+        The keys that were deleted, which are those of the named keys that existed. If the request named no keys, the
+        response contains the number of deleted counters instead.
       headers:
         X-Request-Id: {$ref: "#/components/headers/RequestID"}
         Idempotent-Replayed: {$ref: "#/components/headers/Replayed"}
@@ -2067,10 +2187,10 @@ components:
         RateLimit: {$ref: "#/components/headers/RateLimit"}
         RateLimit-Policy: {$ref: "#/components/headers/RateLimitPolicy"}
         Allow:
-          description: The methods of the path. Only with status 405.
+          description: The methods that the path supports. Sent only with status 405.
           schema: {type: string}
         WWW-Authenticate:
-          description: Only with status 401.
+          description: Sent only with status 401.
           schema: {type: string}
       content:
         application/problem+json:
@@ -2136,7 +2256,7 @@ components:
         ErrorInfo: {type: string, const: ""}
         ErrorCode: {type: integer, const: 0}
     OriginalFailure:
-      description: With every code except 60008 nothing was changed.
+      description: A failed request. Unless the code is 60008, nothing was changed.
       type: object
       required: [ActionStatus, ErrorInfo, ErrorCode]
       properties:
@@ -2145,8 +2265,8 @@ components:
         ErrorCode: {type: integer, enum: [10002, 10004, 10007, 10015, 10063, 60002, 60003, 60004, 60006, 60007, 60008, 60010, 60012]}
     GroupID:
       description: >-
-        1 to 128 bytes of UTF-8 without control characters, not "." or "..". A key of Redis that is
-        no such ID has an escaped one, which ends with the byte 0x1E and a hex digit.
+        1 to 128 bytes of UTF-8 without control characters, other than "." and "..". If a Redis key is not a valid group
+        ID, its group has an escaped ID, which ends with the byte 0x1E and a hex digit.
       type: string
       minLength: 1
       maxLength: 12290
@@ -2214,59 +2334,64 @@ components:
         existing: {$ref: "#/components/schemas/Existing"}
         keep: {$ref: "#/components/schemas/Keep"}
     HoldID:
-      description: |
-        For `increase` and `decrease`: undo the change when `ttl` is over, unless this hold is renewed, confirmed or
-        released before. The same hold again replaces its change on the counters that it names, and its `ttl` on all
-        of them. After a confirm, every write with the ID gets `hold_confirmed` for ten minutes.
+      description: >-
+        Makes an `increase` or `decrease` a hold with this ID. The change is undone when `ttl` has passed, unless the
+        hold is renewed, confirmed or released first. Another write with the same ID replaces the hold's change on the
+        counters that the write names, and replaces the hold's `ttl` on all of its counters. For ten minutes after a
+        hold is confirmed, every write with its ID fails with `hold_confirmed`.
       type: string
       minLength: 1
       maxLength: 128
     Used:
-      description: |
-        For `confirm`: how much of the hold was used on each counter, from 0 to the held amount and without a sign. The
-        rest is undone. On other counters, all of the hold is confirmed. It needs cluster level 5.
+      description: >-
+        When you confirm a hold, this says how much of it was used on each counter. Give each amount without a sign,
+        from 0 up to the held amount. The unused rest is undone. On counters that you do not list, the whole held amount
+        is confirmed.
       type: object
       minProperties: 1
       maxProperties: 20
       propertyNames: {$ref: "#/components/schemas/Key"}
       additionalProperties: {$ref: "#/components/schemas/InputValue"}
     EndedHolds:
-      description: How many counters had the hold.
+      description: The number of counters on which the hold has ended.
       type: integer
       minimum: 0
     TTL:
-      description: |
-        When the counters expire: a duration from 1 second to 10 years, such as `30s` or `24h`; a time in UTC or with an offset,
-        in RFC 3339 or another common format; or `none`.
-        A time in the past deletes them at once, but with `min` or `max`, a time more than 15 seconds ago is refused. Without it, and without `ttlIfNone`, the expiry stays as it is.
+      description: >-
+        When the counters expire. This is a duration from 1 second to 10 years (such as `30s` or `24h`), a time, or
+        `none`. A time must be in UTC or have an offset, and can be in RFC 3339 or another common format. A time in the
+        past deletes the counters at once. However, if the request has `min` or `max`, a time more than 15 seconds in
+        the past is refused. If you send neither `ttl` nor `ttlIfNone`, the expiry time is unchanged.
       type: string
     TTLIfNone:
-      description: The same, but only for those of the counters that have no expiry yet. It excludes `ttl`. A time more than 15 seconds ago is refused.
+      description: >-
+        Like `ttl`, but applies only to the counters that have no expiry time yet. It cannot be combined with `ttl`. A
+        time more than 15 seconds in the past is refused.
       type: string
     Expires:
-      description: When the counters expire. Those without an expiry are absent.
+      description: When each counter expires. Counters that never expire are omitted.
       type: object
       maxProperties: 20
       propertyNames: {$ref: "#/components/schemas/Key"}
       additionalProperties: {type: string, format: date-time}
     Min:
-      description: |
-        Not for `set`: if the change would lower a counter below this, the error is `out_of_bounds`.
-        A decrease by a negative amount that has `min` also needs `max`.
+      description: >-
+        If the write would lower a counter below this value, it fails with `out_of_bounds`. A `set` does not accept this
+        field. A decrease by a negative amount raises the counter, so if it has `min`, it must also have `max`.
       $ref: "#/components/schemas/InputValue"
     Max:
-      description: |
-        Not for `set`: if the change would raise a counter above this, the error is `out_of_bounds`.
-        An increase or a contribution of a negative amount that has `max` also needs `min`.
+      description: >-
+        If the write would raise a counter above this value, it fails with `out_of_bounds`. A `set` does not accept this
+        field. If an increase or a contribution has a negative amount and `max`, it must also have `min`.
       $ref: "#/components/schemas/InputValue"
     Clamp:
       description: Apply as much of the change as `min` and `max` allow, instead of refusing it.
       type: boolean
     Applied:
-      description: How much of each number was applied, if the request had `clamp`.
+      description: How much of each amount was applied. Present only if the request had `clamp`.
       $ref: "#/components/schemas/Counters"
     Revision:
-      description: A log index. The revisions of a group only increase.
+      description: An index in the Raft log. The revisions of a group only increase.
       type: integer
       format: int64
       minimum: 0
@@ -2286,10 +2411,10 @@ components:
       properties:
         group: {$ref: "#/components/schemas/GroupID"}
         revision:
-          description: The log index that the node had applied when it read.
+          description: The last log index that the node had applied at the time of the read.
           $ref: "#/components/schemas/Revision"
         modRevision:
-          description: The revision of the group's last change, 0 for a group without counters.
+          description: The revision of the group's last change, or 0 if the group has no counters.
           $ref: "#/components/schemas/Revision"
         counters: {$ref: "#/components/schemas/Counters"}
         expires: {$ref: "#/components/schemas/Expires"}
@@ -2310,20 +2435,24 @@ components:
       type: string
       minLength: 1
     Existing:
-      description: Refuse the change with `counter_not_found` if a counter does not exist, instead of creating it.
+      description: If a counter does not exist, fail with `counter_not_found` instead of creating it.
       type: boolean
     Keep:
-      description: |
-        For `set` and `contribute`: a value takes effect only if there is none yet, or if it is higher (`highest`) or
-        lower (`lowest`). Otherwise the old value and its expiry stay. A contribution cannot store 0, so a 0 that beats
-        the old one, or is the first with `lowest`, gets `invalid_request`. It excludes `exclusive`, and needs cluster level 5.
+      description: >-
+        Makes a `set` or `contribute` keep the better value. The new value is stored only if there is no value yet, or
+        if it is higher (`highest`) or lower (`lowest`) than the old value. Otherwise the old value and its expiry time
+        are kept. Because a contribution cannot store 0, the request fails with `invalid_request` if a 0 would replace
+        the old contribution, or would be the first contribution with `lowest`. This field cannot be combined with
+        `exclusive`.
       type: string
       enum: [highest, lowest]
     Changed:
-      description: Whether at least one value was replaced. Only if the request or a rule has `keep`.
+      description: Whether at least one value was replaced. Present only if the request or a rule has `keep`.
       type: boolean
     Exclusive:
-      description: Counters of the group from which the user's contributions are removed, except for those that are changed.
+      description: >-
+        Counters of the group from which the user's contributions are removed, except for the counters that this write
+        changes. Use it to let a user choose only one of several options.
       type: array
       maxItems: 20
       uniqueItems: true
@@ -2348,16 +2477,16 @@ components:
       required: [value, counter, contributors]
       properties:
         value:
-          description: The user's contribution, 0 if there is none.
+          description: The user's contribution, or 0 if there is none.
           $ref: "#/components/schemas/Value"
         counter:
-          description: The value of the counter, 0 if it does not exist.
+          description: The value of the counter, or 0 if it does not exist.
           $ref: "#/components/schemas/Value"
         contributors:
           description: How many users have a contribution to the counter.
           $ref: "#/components/schemas/Count"
         expires:
-          description: When the contribution is undone. Absent if never.
+          description: When the contribution expires and is undone. Absent if it never expires.
           type: string
           format: date-time
     Contributions:
@@ -2370,14 +2499,14 @@ components:
       type: integer
       minimum: 0
     Rank:
-      description: 1 plus the number of entries with a better value. So equal values share a rank.
+      description: 1 plus the number of entries with a better value, so entries with equal values share a rank.
       type: integer
       minimum: 1
     RankingName:
-      description: The same rules as for a group ID.
+      description: The name of a ranking, which follows the same rules as a group ID.
       $ref: "#/components/schemas/GroupID"
     RankingPrefix:
-      description: The ranking has the groups whose ID starts with this. An empty prefix means all groups.
+      description: The ranking contains the groups whose ID starts with this text. An empty prefix means all groups.
       type: string
       maxLength: 128
     ContributorPage:
@@ -2410,7 +2539,9 @@ components:
         revision: {$ref: "#/components/schemas/Revision"}
         count: {$ref: "#/components/schemas/Count"}
         sum:
-          description: The exact sum of all values, which can exceed its format if they are huge. A string with `int64=string`.
+          description: >-
+            The exact sum of all values. If the values are huge, the sum can exceed 64 bits. With `int64=string`, it is
+            a string.
           type: integer
           format: int64 # without it, generators choose 32 bits
           x-go-type: json.Number
@@ -2443,30 +2574,31 @@ components:
               hold: {$ref: "#/components/schemas/HoldID"}
               key: {$ref: "#/components/schemas/Key"}
               value:
-                description: By how much the hold has changed the counter; less than 0 after a decrease.
+                description: The amount by which the hold has changed the counter, which is negative for a decrease.
                 $ref: "#/components/schemas/Value"
               expires: {type: string, format: date-time}
         next: {type: string, minLength: 1}
     QueryPart:
-      description: |
-        One read. `group` alone reads counters, with `contributors` the contributors of a counter, and `ranking` a ranking of groups.
-        In a live query, `group` with `present` keeps the user's contribution to that counter alive.
+      description: >-
+        One read of a query. A part with only `group` reads the group's counters, a part with `group` and `contributors`
+        ranks the contributors of a counter, and a part with `ranking` reads a ranking of groups. In a live query, a
+        part with `group` and `present` keeps the user's contribution to that counter alive.
       type: object
       additionalProperties: false
       properties:
         group: {type: string}
-        keys: {description: Only these counters., type: array, minItems: 1, maxItems: 100, items: {$ref: "#/components/schemas/Key"}}
-        user: {description: The user whose contributions are added or kept alive., type: string}
-        contributors: {description: The key of the counter., type: string}
+        keys: {description: Read only these counters., type: array, minItems: 1, maxItems: 100, items: {$ref: "#/components/schemas/Key"}}
+        user: {description: "The user whose contributions are added to the result, or are kept alive by `present`.", type: string}
+        contributors: {description: The key of the counter whose contributors are ranked., type: string}
         ranking: {description: The name of the ranking., type: string}
-        limit: {description: Entries in the page. The default is 10., type: integer, minimum: 1, maximum: 1000}
+        limit: {description: The maximum number of entries in the page. The default is 10., type: integer, minimum: 1, maximum: 1000}
         order: {type: string, enum: [desc, asc]}
-        around: {description: The user or group in the middle of the page., type: string}
-        users: {description: Only these contributors., type: array, maxItems: 1000, items: {type: string}}
-        groups: {description: Only these groups of the ranking., type: array, maxItems: 1000, items: {type: string}}
-        hold: {description: The ID of a hold of the group. A missing hold is the error `hold_not_found` of this part., type: string}
-        present: {description: The key of the counter., type: string}
-        ttl: {description: "How long the user stays present after the stream. A rule overrides it, and a guest at a crowded address can get a longer one.", type: string, examples: [30s]}
+        around: {description: Return the page that has this user or group in its middle., type: string}
+        users: {description: Return only these contributors., type: array, maxItems: 1000, items: {type: string}}
+        groups: {description: Return only these groups of the ranking., type: array, maxItems: 1000, items: {type: string}}
+        hold: {description: "Read the group's hold with this ID. If the hold does not exist, this part fails with `hold_not_found`.", type: string}
+        present: {description: The key of the counter in which the user is present., type: string}
+        ttl: {description: "How long the user stays present after the stream has ended. A rule overrides this time, and a guest who shares an IP address with many others can get a longer one.", type: string, examples: [30s]}
     QueryResults:
       type: object
       required: [revision, results]
@@ -2477,7 +2609,7 @@ components:
           items: {$ref: "#/components/schemas/QueryResult"}
         version: {$ref: "#/components/schemas/Version"}
     QueryResult:
-      description: The part at the same index decides the variant, unless the result has `error`.
+      description: The variant depends on the query's part at the same index, unless the result contains `error`.
       anyOf:
         - $ref: "#/components/schemas/Reading"
         - $ref: "#/components/schemas/ContributorPage"
@@ -2498,7 +2630,7 @@ components:
       required: [error]
       properties:
         error:
-          description: As a Problem, without `requestId`, because viewers share it.
+          description: Like a Problem, but without `requestId`, because several clients can share the result.
           type: object
           required: [type, title, status, detail, code, definite]
           properties:
@@ -2511,7 +2643,8 @@ components:
             definite: {type: boolean}
             param: {type: string}
     Version:
-      description: Only in live reads. A hash of the response without its revisions, which is the same on every node.
+      description: >-
+        A hash of the response without its revisions, so it is the same on every node. Present only in live reads.
       type: string
       pattern: "^[0-9a-f]{16}$"
     WatchReply:
@@ -2539,9 +2672,9 @@ components:
       type: string
       pattern: "^[A-Za-z0-9_-]+$"
     Event:
-      description: |
-        A change of one key, even if its value stayed the same. Or a `reset`: the state of the group at a revision, which
-        replaces everything that the client knew of it.
+      description: >-
+        An event reports a write to one counter, even if the value stayed the same. A `reset` event instead contains the
+        state of the group at a revision, and replaces everything that the client knew about the group.
       oneOf:
         - $ref: "#/components/schemas/SetEvent"
         - $ref: "#/components/schemas/IncreaseEvent"
@@ -2581,13 +2714,13 @@ components:
         key: {$ref: "#/components/schemas/Key"}
         value: {$ref: "#/components/schemas/Value"}
         delta:
-          description: By how much the counter was to change, or with `clamp` how much of that was applied.
+          description: The amount that the write requested or, with `clamp`, the part of that amount that was applied.
           $ref: "#/components/schemas/Value"
         hold:
-          description: The hold that has changed the counter, or whose change was undone.
+          description: The ID of the hold that changed the counter, or whose change was undone.
           type: string
         contributor:
-          description: The user whose contribution has changed the counter, if the caller may see contributors.
+          description: The user whose contribution changed the counter. Present only if the caller may see contributors.
           $ref: "#/components/schemas/User"
         user: {$ref: "#/components/schemas/EventUser"}
         timeMs: {$ref: "#/components/schemas/TimeMs"}
@@ -2601,13 +2734,13 @@ components:
         key: {$ref: "#/components/schemas/Key"}
         value: {$ref: "#/components/schemas/Value"}
         delta:
-          description: By how much the counter was to change, or with `clamp` how much of that was applied.
+          description: The amount that the write requested or, with `clamp`, the part of that amount that was applied.
           $ref: "#/components/schemas/Value"
         hold:
-          description: The hold that has changed the counter, or whose change was undone.
+          description: The ID of the hold that changed the counter, or whose change was undone.
           type: string
         contributor:
-          description: The user whose contribution has changed the counter, if the caller may see contributors.
+          description: The user whose contribution changed the counter. Present only if the caller may see contributors.
           $ref: "#/components/schemas/User"
         user: {$ref: "#/components/schemas/EventUser"}
         timeMs: {$ref: "#/components/schemas/TimeMs"}
@@ -2620,13 +2753,13 @@ components:
         group: {$ref: "#/components/schemas/GroupID"}
         key: {$ref: "#/components/schemas/Key"}
         expired:
-          description: The counter was deleted because its time was up.
+          description: True if the counter was deleted because it expired.
           type: boolean
         user: {$ref: "#/components/schemas/EventUser"}
         timeMs: {$ref: "#/components/schemas/TimeMs"}
     ConfirmEvent:
       type: object
-      description: A hold was confirmed. The counter does not change. Only with `confirms=true`.
+      description: Reports that a hold was confirmed, which does not change the counter. Sent only with `confirms=true`.
       required: [revision, type, group, key, value, amount, timeMs]
       properties:
         revision: {$ref: "#/components/schemas/Revision"}
@@ -2635,7 +2768,7 @@ components:
         key: {$ref: "#/components/schemas/Key"}
         value: {$ref: "#/components/schemas/Value"}
         amount:
-          description: The change of the hold that stays, negative for a decrease.
+          description: The part of the hold's change that is kept, which is negative for a decrease.
           $ref: "#/components/schemas/Value"
         hold: {type: string}
         user: {$ref: "#/components/schemas/EventUser"}
@@ -2648,11 +2781,13 @@ components:
         group: {$ref: "#/components/schemas/GroupID"}
         revision: {$ref: "#/components/schemas/Revision"}
         counters:
-          description: All counters of the group, or those of the keys that are watched.
+          description: All counters of the group, or only the watched counters if the watch names keys.
           $ref: "#/components/schemas/Counters"
     OnceEvent:
       type: object
-      description: A batch has recorded an ID. Its changes follow, with the same revision. Only with `once=true`.
+      description: >-
+        Reports that a batch has recorded a deduplication ID. The batch's changes follow, with the same revision. Sent
+        only with `once=true`.
       required: [revision, type, group, id, timeMs]
       properties:
         revision: {$ref: "#/components/schemas/Revision"}
@@ -2662,11 +2797,11 @@ components:
         user: {$ref: "#/components/schemas/EventUser"}
         timeMs: {$ref: "#/components/schemas/TimeMs"}
     EventUser:
-      description: The user who made the change, absent for anonymous callers.
+      description: The user who made the change. Absent if the caller was anonymous.
       type: string
       minLength: 1
     TimeMs:
-      description: The leader's time of the change in Unix milliseconds. It never decreases.
+      description: The time of the change according to the leader, in Unix milliseconds. It never decreases.
       type: integer
       format: int64
     Operation:
@@ -2740,7 +2875,7 @@ components:
         existing: {$ref: "#/components/schemas/Existing"}
     DeleteOperation:
       type: object
-      description: Delete the keys, or with `all` every counter of the group.
+      description: Delete the counters in `keys` or, with `all`, every counter of the group.
       additionalProperties: false
       required: [op, group]
       properties:
@@ -2769,7 +2904,7 @@ components:
         hold: {$ref: "#/components/schemas/HoldID"}
     ContributeOperation:
       type: object
-      description: Set a user's contributions. The options are as in ContributionBody.
+      description: Set a user's contributions. The options mean the same as in ContributionBody.
       additionalProperties: false
       required: [op, group, user, counters]
       properties:
@@ -2784,7 +2919,9 @@ components:
         ttlIfNone: {$ref: "#/components/schemas/TTLIfNone"}
         exclusive: {$ref: "#/components/schemas/Exclusive"}
         tiebreak:
-          description: Among the contributions that reach equal values in this batch, the smaller tiebreak is ranked first. It needs cluster level 5.
+          description: >-
+            If several contributions reach the same value in this batch, the contribution with the smaller `tiebreak` is
+            ranked first.
           type: integer
           minimum: 0
           maximum: 1000
@@ -2792,7 +2929,7 @@ components:
         keep: {$ref: "#/components/schemas/Keep"}
     IncreaseContributionOperation:
       type: object
-      description: Increase a user's contributions. The options are as in ContributionBody.
+      description: Increase a user's contributions. The options mean the same as in ContributionBody.
       additionalProperties: false
       required: [op, group, user, counters]
       properties:
@@ -2807,7 +2944,9 @@ components:
         ttlIfNone: {$ref: "#/components/schemas/TTLIfNone"}
         exclusive: {$ref: "#/components/schemas/Exclusive"}
         tiebreak:
-          description: Among the contributions that reach equal values in this batch, the smaller tiebreak is ranked first. It needs cluster level 5.
+          description: >-
+            If several contributions reach the same value in this batch, the contribution with the smaller `tiebreak` is
+            ranked first.
           type: integer
           minimum: 0
           maximum: 1000
@@ -2825,8 +2964,8 @@ components:
     OnceOperation:
       type: object
       description: >-
-        Apply the batch once for an ID. If the group has seen the ID within its `ttl`, the batch changes
-        nothing and gets `already_applied`. Only a batch that is applied records the ID. It needs cluster level 6.
+        Deduplicate the batch by an ID. If the group has already recorded the ID and its `ttl` has not passed, the batch
+        changes nothing and fails with `already_applied`. The ID is recorded only if the batch is applied.
       additionalProperties: false
       required: [op, group, id, ttl]
       properties:
@@ -2834,15 +2973,16 @@ components:
         group: {$ref: "#/components/schemas/GroupID"}
         id: {type: string, minLength: 1, maxLength: 256}
         ttl:
-          description: How long the ID is remembered, as a duration such as `72h` or a time with its zone.
+          description: How long the ID is remembered, as a duration such as `72h`, or as a time with a time zone.
           type: string
     RequireOperation:
       type: object
       description: >-
-        A condition. The `counters` must have these values, or the counters in `keys`, or `all` that the group has,
-        must lie within `min` and `max`. With `user`, that user's contributions are tested. What is missing counts
-        as 0. It sees the earlier operations. If it fails, the batch changes nothing and gets `condition_failed`.
-        It needs the permission to read what it tests, and cluster level 7.
+        A condition for the batch. Either the `counters` must have exactly the given values, or the counters in `keys`
+        (with `all`, every counter of the group) must lie between `min` and `max`. With `user`, the condition tests that
+        user's contributions instead. A missing counter or contribution counts as 0. The condition sees the effects of
+        the earlier operations in the batch. If it is not met, the batch changes nothing and fails with
+        `condition_failed`. The caller needs permission to read what the condition tests.
       additionalProperties: false
       required: [op, group]
       properties:
@@ -2858,7 +2998,7 @@ components:
           description: The modRevision that the group must have. It is 0 for a group without counters.
           $ref: "#/components/schemas/Revision"
     OperationResult:
-      description: The operation at the same index decides the variant.
+      description: The variant depends on the batch's operation at the same index.
       oneOf:
         - $ref: "#/components/schemas/CountersResult"
         - $ref: "#/components/schemas/DeleteResult"
@@ -2933,7 +3073,7 @@ components:
         leader: {$ref: "#/components/schemas/Leader"}
         term: {type: integer, format: int64, minimum: 0}
         level:
-          description: The cluster level, which says which formats and rules all members use.
+          description: The cluster level, which determines the data formats and rules that all members use.
           type: integer
           minimum: 0
         notReady:
@@ -2941,23 +3081,25 @@ components:
           type: string
         reason:
           description: >-
-            A code for `notReady`, if its cause has one. Later releases may add codes. These are `no_place`
-            (the node is still joining), `checking` (it looks for other clusters), `old_cluster` (it was restored,
-            and waits for old nodes), `replaced`, `wrong_cluster` (it is alone, and its settings name another
-            cluster), `settings` (they do not describe its cluster), `removed` and `too_old` (it cannot work
-            with another member's version).
+            A code for the cause of `notReady`, if that cause has a code. Later releases may add codes. The current
+            codes are `no_place` (the node is still joining), `checking` (it is looking for other clusters),
+            `old_cluster` (it was restored, and waits for the old cluster's nodes to stop), `replaced` (a restored
+            cluster has replaced its cluster), `wrong_cluster` (it is alone, and its settings name another cluster),
+            `settings` (its settings do not describe its cluster), `removed` (it was removed from its cluster) and
+            `too_old` (it cannot work with another member's version).
           type: string
         restore:
           description: >-
-            Set while that node serves no clients because of a restore. It was restored and is `waiting`
-            for the old cluster to stop, or a restored cluster has `replaced` its own.
+            Present while this node serves no clients because of a restore. `waiting` means that the node was restored
+            and waits for the old cluster to stop. `replaced` means that a restored cluster has replaced the node's own
+            cluster.
           type: string
           enum: [waiting, replaced]
         levelHeld:
-          description: The level does not rise by itself after an upgrade.
+          description: True if the level is held, so that it does not rise automatically after an upgrade.
           type: boolean
         archive:
-          description: The continuous backup. It is missing if the nodes have none.
+          description: The state of the continuous backup. Absent if the nodes make no continuous backup.
           type: object
           required: [revision, lagSeconds]
           properties:
@@ -2970,20 +3112,20 @@ components:
               format: int64
               minimum: 0
             lagSeconds:
-              description: The age of the oldest change that is not in the archive, or 0.
+              description: The age of the oldest write that is not in the archive yet, or 0 if there is none.
               type: number
               minimum: 0
             error:
               description: Why the leader cannot reach or write the archive.
               type: string
             intervalSeconds:
-              description: The time between two uploads, and so the normal lag.
+              description: The time between two uploads, which is also the normal lag.
               type: number
             maintenanceError:
               description: Why the leader cannot read the archive back, or cannot prune it.
               type: string
             loss:
-              description: The last objects or states that were found to be lost, for 24 hours.
+              description: The objects or states that were last found to be lost. A loss is reported for 24 hours.
               type: string
             lossTime:
               description: When that loss was found.
@@ -3004,16 +3146,18 @@ components:
               voter: {type: boolean}
               reachable: {type: boolean}
               leaderPriority:
-                description: The member's `--leader-priority`, unless it is 0.
+                description: The member's `--leader-priority`. Absent if it is 0.
                 type: integer
               roundTripSeconds:
-                description: The round-trip time from the node that answers, once it is measured.
+                description: >-
+                  The round-trip time from the responding node to this member. Absent until it has been measured.
                 type: number
               reloadFailed:
-                description: The member cannot use a changed file, and keeps its old content.
+                description: >-
+                  True if the member cannot use a file that has changed, and keeps using the file's old content.
                 type: boolean
               highestLevel:
-                description: The highest cluster level that the member's build knows.
+                description: The highest cluster level that the member's version supports.
                 type: integer
                 minimum: 1
               lastIndex: {type: integer, format: int64, minimum: 0}
@@ -3034,7 +3178,9 @@ components:
       required: [nodes, elections, activity]
       properties:
         nodes:
-          description: By node ID, without members that do not answer or are too old to report. Counts begin at the node's start.
+          description: >-
+            The figures of each member, by node ID. Members that do not respond, or whose version is too old to report,
+            are omitted. Counts begin when the node starts.
           type: object
           additionalProperties:
             type: object
@@ -3043,46 +3189,46 @@ components:
               version: {type: string}
               groups: {type: integer, format: int64, minimum: 0}
               stateBytes: {type: integer, format: int64, minimum: 0}
-              stateBytesMax: {description: 0 is no limit., type: integer, format: int64, minimum: 0}
+              stateBytesMax: {description: "The limit on the size of the state, or 0 if there is no limit.", type: integer, format: int64, minimum: 0}
               diskFreeBytes: {type: integer, format: int64, minimum: 0}
               diskReserveBytes: {type: integer, format: int64, minimum: 0}
               viewers: {description: "Open WebSockets, streams and long polls.", type: integer, format: int64, minimum: 0}
-              requests: {description: HTTP requests for counters except watches., type: integer, format: int64, minimum: 0}
-              refused: {description: Those with a status of 400 to 499., type: integer, format: int64, minimum: 0}
-              failed: {description: Those with a higher status., type: integer, format: int64, minimum: 0}
+              requests: {description: "The number of HTTP requests for counters, not counting watches.", type: integer, format: int64, minimum: 0}
+              refused: {description: How many of those requests had a status from 400 to 499., type: integer, format: int64, minimum: 0}
+              failed: {description: How many of those requests had a status of 500 or higher., type: integer, format: int64, minimum: 0}
               requestTimes: {$ref: "#/components/schemas/Histogram"}
               commitTimes: {$ref: "#/components/schemas/Histogram"}
-              syncSeconds: {description: Its quickest write to the log in the last second that had any., type: number}
-              voterRoundTripSeconds: {description: A voter's longest round trip to another voter., type: number}
-              heartbeatTimeoutSeconds: {description: Its `--heartbeat-timeout`., type: number}
-              leaderLeaseTimeoutSeconds: {description: Its `--leader-lease-timeout`., type: number}
+              syncSeconds: {description: "The duration of the node's fastest log write, within the last second in which it wrote to the log.", type: number}
+              voterRoundTripSeconds: {description: "If the node is a voter, its longest round-trip time to another voter.", type: number}
+              heartbeatTimeoutSeconds: {description: The node's `--heartbeat-timeout`., type: number}
+              leaderLeaseTimeoutSeconds: {description: The node's `--leader-lease-timeout`., type: number}
               symptoms:
-                description: The signs of trouble that the node sees in itself. A healthy node has none.
+                description: The problems that the node has detected in itself. A healthy node has none.
                 type: object
                 properties:
-                  notReady: {description: Why it has not been ready for ten seconds., type: string}
-                  peersMismatch: {description: How its `--peers` differs from the members., type: string}
-                  diskRefusal: {description: Why it refuses changes as the leader., type: string}
-                  corrupt: {description: It has corrupt or missing data that is not repaired., type: boolean}
-                  corruptionTime: {description: When it found corruption within the last hour., type: string, format: date-time}
-                  keyAgeSeconds: {description: The age of the last key that was no UUIDv7 and was evicted early., type: number}
-                  overloadRate: {description: Requests refused per second throughout the last 30 seconds., type: number}
-                  watchersSkipped: {description: Watchers have just skipped events for lack of CPU., type: boolean}
-                  watchersLate: {description: Watches or live queries were just seconds late for lack of CPU., type: boolean}
-                  stepDowns: {description: Leaderships lost without a transfer within the last 30 minutes., type: integer}
-                  lagging: {description: The log keeps arriving more than a second late., type: boolean}
-                  slowSyncs: {description: Its syncs keep taking long enough for users to notice., type: boolean}
-                  repeatedStalls: {description: "Its disk has recently stalled more than once, while the others worked.", type: boolean}
-                  diskStallSeconds: {description: "How long it has been waiting for its disk, if that is seconds.", type: number}
+                  notReady: {description: "Why the node is not ready, if that has lasted for ten seconds.", type: string}
+                  peersMismatch: {description: How the node's `--peers` differs from the cluster's members., type: string}
+                  diskRefusal: {description: "Why the node, as the leader, refuses writes.", type: string}
+                  corrupt: {description: The node has corrupt or missing data that has not been repaired., type: boolean}
+                  corruptionTime: {description: "When the node found corruption, if that was within the last hour.", type: string, format: date-time}
+                  keyAgeSeconds: {description: "The age of the last idempotency key, other than a UUIDv7, that was evicted early.", type: number}
+                  overloadRate: {description: "How many requests per second the node has refused, if it has done so throughout the last 30 seconds.", type: number}
+                  watchersSkipped: {description: Watchers have recently skipped events because the node lacked CPU time., type: boolean}
+                  watchersLate: {description: Watches or live queries were recently delayed by seconds because the node lacked CPU time., type: boolean}
+                  stepDowns: {description: How often the node has lost leadership without a transfer within the last 30 minutes., type: integer}
+                  lagging: {description: Log entries keep arriving at the node more than a second late., type: boolean}
+                  slowSyncs: {description: The node's fsync latency stays high enough for users to notice., type: boolean}
+                  repeatedStalls: {description: "The node's disk has recently stalled more than once, while the other nodes' disks worked.", type: boolean}
+                  diskStallSeconds: {description: "How long the node has been waiting for its disk, if the wait has lasted for seconds.", type: number}
                   logTimeAheadSeconds: {description: "How far log time is ahead of the voters' clocks, if that is more than a minute. Only the leader reports it.", type: number}
-                  brokenLink: {description: "A voter with which this voter has no link, although another node has one.", type: string}
+                  brokenLink: {description: "A voter to which this voter has no working connection, although another node has one.", type: string}
                   nearlyFullPrefixes: {description: How many prefixes use at least 80% of their memory quota., type: integer}
                   fullestPrefix: {description: The fullest of these prefixes., type: string}
-                  fullestPrefixShare: {description: Its memory divided by its quota. The prefix is full from 1 on., type: number}
-                  memoryFull: {description: Connections were just refused for lack of memory., type: boolean}
-                  certificate: {description: "The most urgent certificate, if its renewal is due: `peer`, `CA` or `HTTP`.", type: string}
-                  certificateSeconds: {description: The time that it has left; negative after its expiry., type: number}
-                  restarts: {description: "Restarts within the last 30 minutes, if more than two. At most 10.", type: integer}
+                  fullestPrefixShare: {description: "That prefix's memory use divided by its quota. At 1 or more, the prefix is full.", type: number}
+                  memoryFull: {description: The node has recently refused connections because it lacked memory., type: boolean}
+                  certificate: {description: "The certificate that most urgently needs to be renewed, if any is due: `peer`, `CA` or `HTTP`.", type: string}
+                  certificateSeconds: {description: "The time until that certificate expires, which is negative if it has already expired.", type: number}
+                  restarts: {description: "How often the node has restarted within the last 30 minutes, if more than twice. The count stops at 10.", type: integer}
         findings:
           description: What is wrong with the cluster, critical findings first.
           type: array
@@ -3090,12 +3236,12 @@ components:
             type: object
             required: [code, severity, text, next]
             properties:
-              code: {description: For programs. Later versions can add codes., type: string}
+              code: {description: The code that programs should check. Later releases can add codes., type: string}
               severity: {type: string, enum: [notice, warning, critical]}
               text: {description: What is wrong., type: string}
-              next: {description: The next step., type: string}
+              next: {description: What to do next., type: string}
         elections:
-          description: The last ones that running members have seen, newest first.
+          description: The most recent elections that the running members have seen, newest first.
           type: array
           maxItems: 10
           items:
@@ -3106,13 +3252,15 @@ components:
               leader: {$ref: "#/components/schemas/NodeID"}
               time: {type: string, format: date-time}
         activity:
-          description: The groups whose counters have changed most often within the last `seconds`, at most 60.
+          description: >-
+            The groups whose counters have changed most often. `seconds` is the length of the measured period, which is
+            at most 60.
           type: object
           required: [seconds, groups]
           properties:
             seconds: {type: number, minimum: 0}
             groups:
-              description: At most `limit`.
+              description: Contains at most `limit` groups.
               type: array
               items:
                 type: object
@@ -3121,34 +3269,37 @@ components:
                   group: {$ref: "#/components/schemas/GroupID"}
                   changes: {type: integer, format: int64, minimum: 1}
         callers:
-          description: The busiest callers of the last minute on all nodes, the one with most calls first.
+          description: >-
+            The busiest callers of the last minute across all nodes, sorted by their number of calls, highest first.
           type: array
           items:
             type: object
             required: [calls, seconds]
             properties:
               name: {type: string}
-              role: {description: Absent for visitors and without a valid token., type: string}
-              address: {description: Only for visitors and callers without a name., type: string}
-              calls: {description: "Requests, subscriptions and Redis commands. Each operation of a batch and each part of a query counts.", type: integer, format: int64, minimum: 0}
-              seconds: {description: "How long the calls took together, without watches.", type: number, minimum: 0}
-              refusals: {description: By error code., type: object, additionalProperties: {type: integer, format: int64, minimum: 1}}
+              role: {description: "Absent for visitors, and for callers without a valid token.", type: string}
+              address: {description: "Present only for visitors, and for callers without a name.", type: string}
+              calls: {description: "The number of requests, subscriptions and Redis commands. Each operation of a batch and each part of a query counts as one call.", type: integer, format: int64, minimum: 0}
+              seconds: {description: "The total duration of the calls, not counting watches.", type: number, minimum: 0}
+              refusals: {description: The number of refused calls for each error code., type: object, additionalProperties: {type: integer, format: int64, minimum: 1}}
     UsagePage:
       type: object
       required: [parts, total, state]
       properties:
         parts:
-          description: The largest parts, sorted by prefix. Also the first and the last part, which can continue on other pages.
+          description: >-
+            The largest parts, sorted by prefix. The page's first and last parts are always included, because they can
+            continue on other pages.
           type: array
           items: {$ref: "#/components/schemas/UsageSize"}
         total: {$ref: "#/components/schemas/UsageSize"}
         state:
-          description: All data of the node, whatever the prefix is.
+          description: All data of the node, regardless of `prefix`.
           type: object
           required: [bytes, bytesMax, rankingsBytes, deduplicationIds]
           properties:
             bytes: {type: integer, format: int64, minimum: 0}
-            bytesMax: {description: 0 is no limit., type: integer, format: int64, minimum: 0}
+            bytesMax: {description: "The limit on the size of the state, or 0 if there is no limit.", type: integer, format: int64, minimum: 0}
             rankingsBytes: {type: integer, format: int64, minimum: 0}
             deduplicationIds:
               type: object
@@ -3169,12 +3320,14 @@ components:
           type: array
           items: {$ref: "#/components/schemas/MemoryQuota"}
     MemoryQuota:
-      description: The memory quota of a prefix. A part of the usage has one if the quota is for exactly that part.
+      description: >-
+        The memory quota of a prefix. A part in a usage page has a `quota` only if that quota is for exactly the part's
+        prefix.
       type: object
       required: [prefix, bytes, bytesMax]
       properties:
         prefix: {type: string}
-        bytes: {description: The charge of the data under the prefix., type: integer, format: int64, minimum: 0}
+        bytes: {description: "The bytes under the prefix that count towards the quota, which are called its charge.", type: integer, format: int64, minimum: 0}
         bytesMax: {type: integer, format: int64, minimum: 1}
     UsageSize:
       type: object
@@ -3188,7 +3341,9 @@ components:
         bytes: {description: Estimated memory., type: integer, format: int64, minimum: 0}
         quota: {$ref: "#/components/schemas/MemoryQuota"}
     Histogram:
-      description: "`counts[i]` durations took at most `seconds[i]`. `counts` has one more number, the total."
+      description: >-
+        A cumulative histogram, in which `counts[i]` is the number of durations of at most `seconds[i]`. `counts` has
+        one more element than `seconds`, which is the total number.
       type: object
       properties:
         seconds: {type: array, items: {type: number}}
@@ -3251,60 +3406,74 @@ components:
       required: [type, title, status, code, definite, requestId]
       properties:
         type:
-          description: "`urn:tally:error:` and the code."
+          description: "`urn:tally:error:` followed by the code."
           type: string
           pattern: "^urn:tally:error:[a-z_]+$"
-        title: {type: string}
-        status: {type: integer, minimum: 400, maximum: 599}
+        title: {description: A short summary that is the same for all errors with this code., type: string}
+        status: {description: The HTTP status., type: integer, minimum: 400, maximum: 599}
         removed:
-          description: With `no_leader`, the node was removed from its cluster and will never serve again.
+          description: >-
+            With `no_leader`, true if the node was removed from its cluster. It will never serve requests again, so use
+            another node.
           type: boolean
         detail:
-          description: What happened and what to do next, for people.
+          description: An explanation for people, which says what happened and what to do next.
           type: string
         code:
-          description: What programs should check. Later releases can add codes, so expect values that are not listed.
+          description: >-
+            The error code, which is what programs should check. Later releases can add codes, so expect values that are
+            not listed.
           anyOf:
             - $ref: "#/components/schemas/ProblemCode"
             - $ref: "#/components/schemas/LaterProblemCode"
           x-go-type: ProblemCode # a string with constants, instead of a union
         errorCode:
-          description: The number that Tencent Cloud Chat's SDK uses for the same thing.
+          description: The number that Tencent Cloud Chat's SDK uses for the same error.
           type: integer
         definite:
-          description: If true, this attempt changed nothing. If false, it may have. Earlier attempts are not considered.
+          description: >-
+            If true, this attempt certainly changed nothing. If false, it may have been applied. The field says nothing
+            about earlier attempts of the same request.
           type: boolean
         key:
-          description: The counter that was refused, with `out_of_bounds` and `condition_failed`.
+          description: With `out_of_bounds` and `condition_failed`, the key of the counter that caused the error.
           $ref: "#/components/schemas/Key"
         value:
-          description: The current value of that counter or contribution, or the modRevision that has failed a condition.
+          description: >-
+            The current value of the counter in `key`, or of the contribution or held amount. If a condition on
+            `modRevision` has failed, this is the group's `modRevision`.
           $ref: "#/components/schemas/Value"
         expires:
           description: >-
-            With `out_of_bounds`, when the counter that would cross `min` or `max` expires. Absent if
-            it never does, and below cluster level 8.
+            With `out_of_bounds`, the time at which the counter that would cross `min` or `max` expires. Absent if that
+            counter never expires.
           type: string
           format: date-time
         revision:
-          description: The log index at which the state machine refused the change.
+          description: The log index at which the state machine refused the write.
           $ref: "#/components/schemas/Revision"
         credentialsHash:
           description: >-
-            Whose request exceeded a user's rate limit: the first 32 hex digits of the SHA-256 of the
-            value of `Authorization`, a newline, and the value of `X-Tally-User`.
+            Identifies the credentials of a request that exceeded a user's rate limit. It is the first 32 hex digits of
+            the SHA-256 of the value of `Authorization`, a newline, and the value of `X-Tally-User`.
           type: string
         serverTimeMs:
-          description: The cluster's time in Unix milliseconds, with `idempotency_key_expired`, to correct a clock.
+          description: >-
+            With `idempotency_key_expired`, the cluster's time in Unix milliseconds, so that the client can correct the
+            clock with which it creates keys.
           type: integer
           format: int64
           minimum: 1
-        leader: {$ref: "#/components/schemas/Leader"}
+        leader:
+          description: The ID and URL of the leader, if the node knows them.
+          $ref: "#/components/schemas/Leader"
         param:
           description: The parameter, header or field that is wrong.
           type: string
         operation:
-          description: The index of the operation in the batch, or of the group in a watch of several groups.
+          description: The index of the failed operation in a batch, or of the refused group in a watch of several groups.
           type: integer
           minimum: 0
-        requestId: {type: string}
+        requestId:
+          description: The ID of the request, as in the header `X-Request-Id`.
+          type: string
