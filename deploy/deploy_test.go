@@ -42,7 +42,7 @@ func TestAlertsHaveTests(t *testing.T) {
 }
 
 // TestMetrics checks the names of all metrics of a cluster, and that they include those in the alert
-// rules and the dashboard. The manual must list each of them.
+// rules and the dashboard.
 func TestMetrics(t *testing.T) {
 	pages := metricsOfACluster(t)
 	for _, page := range pages {
@@ -57,12 +57,6 @@ func TestMetrics(t *testing.T) {
 					}
 				}
 			}
-		}
-	}
-	manual := read(t, "../docs/reference/metrics.md")
-	for _, match := range regexp.MustCompile(`(?m)^# TYPE (tally_\w+)`).FindAllStringSubmatch(pages[0], -1) {
-		if !strings.Contains(manual, "`"+match[1]+"`") {
-			t.Errorf("docs/reference/metrics.md lacks %s", match[1])
 		}
 	}
 	for _, page := range pages {

@@ -44,14 +44,14 @@ func newMetrics(registerer prometheus.Registerer, m *Machine) *metrics {
 	gauge("tally_fsm_groups", "Groups that have counters.", func(s *state) float64 { return float64(s.groups.Count) })
 	gauge("tally_fsm_holds", "Holds of all groups.", func(s *state) float64 { return float64(s.holds.shares.Len()) })
 	gauge("tally_fsm_contributions", "Contributions to all counters.", func(s *state) float64 { return float64(s.contributions.shares.Len()) })
-	gauge("tally_fsm_once_ids", "IDs that the operation once has recorded, and those of recently confirmed holds.", func(s *state) float64 { return float64(s.ids.entries.Len()) })
-	gauge("tally_fsm_bytes", "Memory that all counters, holds, contributions, rankings and IDs take, approximately.", func(s *state) float64 { return float64(s.bytes()) })
-	gauge("tally_fsm_idempotency_keys", "Idempotency keys in the table.", func(s *state) float64 { return float64(s.idempotency.len()) })
+	gauge("tally_fsm_once_ids", "Deduplication IDs (once), and IDs of recently confirmed holds.", func(s *state) float64 { return float64(s.ids.entries.Len()) })
+	gauge("tally_fsm_bytes", "Approximate memory of all counters, holds, contributions, rankings and IDs.", func(s *state) float64 { return float64(s.bytes()) })
+	gauge("tally_fsm_idempotency_keys", "Keys in the idempotency table.", func(s *state) float64 { return float64(s.idempotency.len()) })
 	gauge("tally_fsm_idempotency_spent_keys", "Idempotency keys that are kept without a result, so that their retries are refused.", func(s *state) float64 { return float64(s.idempotency.spent.Len()) })
 	gauge("tally_fsm_idempotency_result_bytes", "Bytes of the results in the idempotency table.", func(s *state) float64 { return float64(s.idempotency.resultBytes) })
 	gauge("tally_fsm_idempotency_mark_seconds", "Eviction watermark: idempotency keys up to this Unix time may have been evicted.",
 		func(s *state) float64 { return float64(s.idempotency.watermarkAt(s.timeMs)) / 1000 })
-	gauge("tally_fsm_idempotency_early_eviction_age_seconds", "Age of the last idempotency key that was no UUIDv7 and was evicted before it was ten minutes old. 0 if none was in the last ten minutes. From cluster level 9 on, also 0 unless half of the room for such keys is used.",
+	gauge("tally_fsm_idempotency_early_eviction_age_seconds", "Age of the last idempotency key, other than a UUIDv7, that was evicted before it was ten minutes old. 0 if there was none in the last ten minutes, or if at most half of the room for such keys is used.",
 		func(s *state) float64 { return float64(s.idempotency.earlyAgeMs(time.Now().UnixMilli())) / 1000 })
 	gauge("tally_fsm_applied_index", "Index of the last log entry applied.", func(s *state) float64 { return float64(s.appliedIndex) })
 	gauge("tally_fsm_log_time_seconds", "Log time, as Unix time.", func(s *state) float64 { return float64(s.timeMs) / 1000 })

@@ -1,7 +1,6 @@
 package httpapi_test
 
 import (
-	"flag"
 	"fmt"
 	"maps"
 	"net/http"
@@ -14,12 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"tally/counter"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/manual"
 )
-
-var update = flag.Bool("update", false, "write the replies to the examples into the manual")
 
 // pagesOnANode lists the pages whose examples run on a real node. Each list begins with an empty one.
 var pagesOnANode = [][]manualPage{
@@ -82,12 +78,12 @@ func (r *reader) run(p manualPage) {
 		output := r.answer(e)
 		if got, want := withoutRandom(output), withoutRandom(e.output); got == want {
 			output = e.output
-		} else if !*update {
+		} else if !*manual.Update {
 			r.t.Errorf("%s: $ %s\ngot  %swant %s", p.path, e.command, got, want)
 		}
 		updated, rest = updated+before+command+output, after
 	}
-	if *update {
+	if *manual.Update {
 		if err := os.WriteFile(p.path, []byte(updated+rest), 0o644); err != nil {
 			r.t.Fatal(err)
 		}
@@ -133,15 +129,6 @@ func TestAllExamplesRun(t *testing.T) {
 	}
 }
 
-// TestErrorTable compares the table of errors in the manual with counter.Codes.
-func TestErrorTable(t *testing.T) {
-	_, table, _ := strings.Cut(readPage(t, "../docs/reference/errors.md"), "compares this table with the code -->\n")
-	table, _, _ = strings.Cut(table, "<!-- end of errors -->")
-	if want := errorTable(); table != want {
-		t.Errorf("the table of errors should be\n%s", want)
-	}
-}
-
 func readPage(t testing.TB, path string) string {
 	t.Helper()
 	content, err := os.ReadFile(path)
@@ -179,18 +166,3 @@ func withHeaders(r reply) string {
 var random = regexp.MustCompile(`("requestId":"|X-Request-Id: |X-Tally-Cluster: |retry: )[\w-]+|(T\d\d:\d\d:)[\d.]+|("timeMs":\d{8})\d{5}`)
 
 func withoutRandom(text string) string { return random.ReplaceAllString(text, "$1$2${3}any") }
-
-func errorTable() string {
-	table := "| code | status | errorCode | definite | meaning |\n|---|---|---|---|---|\n"
-	for _, info := range counter.Codes() {
-		errorCode, definite := "", "yes"
-		if info.ErrorCode != 0 {
-			errorCode = fmt.Sprint(info.ErrorCode)
-		}
-		if !info.Definite {
-			definite = "**no**"
-		}
-		table += fmt.Sprintf("| `%s` | %d | %s | %s | %s |\n", info.Code, info.Status, errorCode, definite, info.Title)
-	}
-	return table
-}

@@ -25,10 +25,10 @@ func newMetrics(set *metric.Set, bodies *service.Budget) *metrics {
 	set.GaugeFunc("tally_http_body_bytes", "Bytes of bodies over 4 KiB whose requests are in progress.", func() float64 { return float64(bodies.Total()) })
 	return &metrics{
 		requests: set.Counters("tally_http_requests_total", "Requests answered, by route, method and status.", "route", "method", "status"),
-		seconds:  set.Histograms("tally_http_request_seconds", "Time from the end of the request header to the end of the reply, without watches.", []float64{0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5}, "route"),
-		changes:  set.Counters("tally_http_bulk_changes_total", "Changes in bulks, by the status that each would have had alone.", "status"),
-		inFlight: set.Gauges("tally_http_requests_in_flight", "Requests in progress, without watches that wait for events.").WithLabelValues(),
-		backedUp: set.Gauges("tally_http_last_backup_time_seconds", "When this node last sent a complete backup, as Unix time. 0 if it has not since its start. The client may have failed to save it.").WithLabelValues(),
+		seconds:  set.Histograms("tally_http_request_seconds", "Time from the end of the request header to the end of the response, not counting watches.", []float64{0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5}, "route"),
+		changes:  set.Counters("tally_http_bulk_changes_total", "Changes in bulk requests, by the status that each would have had alone.", "status"),
+		inFlight: set.Gauges("tally_http_requests_in_flight", "Requests in progress, not counting watches that wait for events.").WithLabelValues(),
+		backedUp: set.Gauges("tally_http_last_backup_time_seconds", "When this node last sent a complete backup for any command, as Unix time, or 0 if it has sent none since it started. The client may have failed to save the backup.").WithLabelValues(),
 	}
 }
 

@@ -2,12 +2,14 @@ package httpapi_test
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 
 	"tally/counter"
 	"tally/docs"
+	"tally/fsm"
 	"tally/httpapi"
 )
 
@@ -93,7 +95,7 @@ func TestCluster(t *testing.T) {
 	const n1 = `{"id":"n1","url":"http://127.0.0.1:8101","peerAddr":"127.0.0.1:9101","role":"leader","voter":true,"reachable":true,"lastIndex":100,"commitIndex":100,"appliedIndex":100,"stateHash":{"index":100,"hash":"7d2f0a519be4c836"}}`
 	const n2 = `{"id":"n2","peerAddr":"127.0.0.1:9102","voter":true,"reachable":false,"lastIndex":0,"commitIndex":0,"appliedIndex":0}`
 	const n4 = `{"id":"n4","peerAddr":"10.0.0.4:9101","role":"follower","voter":false,"reachable":true,"lastIndex":0,"commitIndex":0,"appliedIndex":0}`
-	const led = `"leader":{"id":"n1","url":"http://127.0.0.1:8101"},"term":3,"level":6,`
+	led := fmt.Sprintf(`"leader":{"id":"n1","url":"http://127.0.0.1:8101"},"term":3,"level":%d,`, fsm.HighestLevel)
 	a.get("/v1/cluster").is(200, head+led+`"members":[`+n1+`,`+n2+`]}`+"\n")
 	a.do("POST", "/v1/cluster/members", `{"id":"n4","peerAddr":"10.0.0.4:9101","voter":false}`).is(200, head+led+`"members":[`+n1+`,`+n2+`,`+n4+`]}`+"\n")
 	a.do("DELETE", "/v1/cluster/members/n2", "").is(200, head+led+`"members":[`+n1+`,`+n4+`]}`+"\n")

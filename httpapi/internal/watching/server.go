@@ -57,15 +57,15 @@ type watchMetrics struct {
 // Init prepares the server, and adds its metrics to set.
 func (s *Server) Init(set *metric.Set) {
 	s.dropped = set.Counter("tally_http_streams_dropped_total", "Streams and sockets closed because the client did not read.")
-	s.behind = set.Gauges("tally_http_watches_behind", "Watches of events that have a backlog, or wait long for their turn.").WithLabelValues()
-	s.skips = set.Counter("tally_http_watch_skips_total", "Backlogs that a reset replaced, because the node could not keep up.")
+	s.behind = set.Gauges("tally_http_watches_behind", "Watches of events that have a backlog, or have waited more than 250 ms for their turn.").WithLabelValues()
+	s.skips = set.Counter("tally_http_watch_skips_total", "Backlogs that were replaced by a reset, because the node lacked the CPU time to keep up.")
 	s.lastSkip = set.Gauges("tally_http_watch_last_skip_time_seconds", "When a watch last skipped its backlog, in Unix time.").WithLabelValues()
-	s.lastLate = set.Gauges("tally_http_watch_last_late_time_seconds", "When a watch last waited seconds for its turns, in Unix time.").WithLabelValues()
+	s.lastLate = set.Gauges("tally_http_watch_last_late_time_seconds", "When a watch was last delayed by seconds, in Unix time.").WithLabelValues()
 	s.sockets = set.Gauges("tally_http_sockets_open", "Open WebSockets.").WithLabelValues()
 	s.bodies.New = func() any { return new(decode.Body) }
 	s.buffers.New = func() any { return new([]byte) }
-	open := set.Gauges("tally_http_watches_open", "Open watches, by form (poll, stream or socket).", "form")
-	replies := set.Counters("tally_http_watch_replies_total", "Replies with events, by form. A stream has many.", "form")
+	open := set.Gauges("tally_http_watches_open", "Open long polls, streams and WebSocket subscriptions, by form (poll, stream or socket).", "form")
+	replies := set.Counters("tally_http_watch_replies_total", "Responses with events or new values. Each such message of a stream counts as one response.", "form")
 	for form, figures := range map[string]*watchMetrics{"poll": &s.polls, "stream": &s.streams, "socket": &s.subscriptions} {
 		*figures = watchMetrics{open: open.WithLabelValues(form), replies: replies.WithLabelValues(form)}
 	}

@@ -27,13 +27,13 @@ func newMetrics(registerer prometheus.Registerer, w *Writer) (*metrics, error) {
 		}
 		return w.Status()
 	}
-	set.GaugeFunc("tally_archive_lag_seconds", "Age of the oldest change that is not in the archive.", func() float64 { return status().LagSeconds })
+	set.GaugeFunc("tally_archive_lag_seconds", "Age of the oldest write that is not in the archive yet, or 0 if there is none.", func() float64 { return status().LagSeconds })
 	set.GaugeFunc("tally_archive_interval_seconds", "The setting --backup-interval, which is the normal lag.", func() float64 { return status().IntervalSeconds })
-	set.GaugeFunc("tally_archive_loss", "1 for a day after objects or states were found to be lost.", func() float64 { return metric.OneIf(status().Loss != "") })
+	set.GaugeFunc("tally_archive_loss", "1 for 24 hours after objects or states were found to be lost.", func() float64 { return metric.OneIf(status().Loss != "") })
 	set.GaugeFunc("tally_archive_maintenance_failing", "1 while the leader cannot verify or prune the archive.", func() float64 { return metric.OneIf(status().MaintenanceError != "") })
 	m := &metrics{
-		uploads:  set.Counters("tally_archive_uploads_total", "Objects that this node has uploaded.", "kind"),
-		bytes:    set.Counters("tally_archive_uploaded_bytes_total", "Size of these objects.", "kind"),
+		uploads:  set.Counters("tally_archive_uploads_total", "Objects that this node has uploaded, by kind (base or log).", "kind"),
+		bytes:    set.Counters("tally_archive_uploaded_bytes_total", "Size of the objects that this node has uploaded, by kind (base or log).", "kind"),
 		failures: set.Counter("tally_archive_failures_total", "Failed attempts to read, write or prune the archive."),
 		gaps:     set.Counter("tally_archive_gaps_total", "Times that the log was compacted before its upload."),
 	}

@@ -99,12 +99,12 @@ func Open(config Config) *Engine {
 	for class := range e.presence {
 		e.presence[class].init()
 	}
-	factory.NewGaugeFunc(prometheus.GaugeOpts{Name: "tally_live_presences", Help: "Contributions that this node keeps alive."}, e.countLeases)
+	factory.NewGaugeFunc(prometheus.GaugeOpts{Name: "tally_live_presences", Help: "Contributions that this node keeps alive for users who are present."}, e.countLeases)
 	e.delays = factory.NewHistogram(prometheus.HistogramOpts{Name: "tally_live_delay_seconds",
-		Help: "How long viewers wait for their turn after a part has changed.", Buckets: prometheus.ExponentialBuckets(0.001, 4, 7)})
+		Help: "How long the clients of a live query wait for their turn after one of its parts has changed.", Buckets: prometheus.ExponentialBuckets(0.001, 4, 7)})
 	e.lastLate = factory.NewGauge(prometheus.GaugeOpts{Name: "tally_live_last_late_time_seconds",
-		Help: "When a viewer last waited seconds for its turn, in Unix time."})
-	e.reads = factory.NewCounter(prometheus.CounterOpts{Name: "tally_live_reads_total", Help: "Reads of parts, each for all of its viewers."})
+		Help: "When a live query was last delayed by seconds, in Unix time."})
+	e.reads = factory.NewCounter(prometheus.CounterOpts{Name: "tally_live_reads_total", Help: "Reads of parts of live queries. One read serves all clients that watch the part."})
 	factory.NewGaugeFunc(prometheus.GaugeOpts{Name: "tally_live_queries", Help: "Open live queries."}, func() float64 {
 		e.mu.Lock()
 		defer e.mu.Unlock()

@@ -25,10 +25,10 @@ func newMetrics(registerer prometheus.Registerer, h *Hub) *metrics {
 	}
 	gauge("tally_watch_watchers", "Watched groups, summed over all connections.", &h.watchers)
 	gauge("tally_watch_groups", "Groups with watchers or with indexed events. Events are indexed only if there are watchers.", &h.groups)
-	gauge("tally_watch_ring_events", "Events in the ring.", &h.ring.events)
-	gauge("tally_watch_ring_bytes", "Estimated memory of the events in the ring, in bytes.", &h.ring.bytes)
+	gauge("tally_watch_ring_events", "Recent events that are kept in memory for watchers that reconnect.", &h.ring.events)
+	gauge("tally_watch_ring_bytes", "Estimated memory of the recent events that are kept for watchers that reconnect.", &h.ring.bytes)
 	return &metrics{
-		resets:  count("tally_watch_resets_total", "Resets sent to watchers, including those that watchers asked for."),
+		resets:  count("tally_watch_resets_total", "Resets sent to watchers, which contain a group's state instead of events. This includes resets that watchers asked for."),
 		refused: count("tally_watch_refused_total", "Watches and live queries refused because there were too many."),
 	}
 }

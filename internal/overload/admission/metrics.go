@@ -18,16 +18,16 @@ type queueMetrics struct {
 
 func newMetrics(c *Controller) metrics {
 	set := &c.Metrics
-	set.GaugeFunc("tally_admission_places_held", "Places of the requests that wait for the cluster.", func() float64 {
+	set.GaugeFunc("tally_admission_places_held", "Requests that are waiting for the cluster. A large request counts as several.", func() float64 {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return float64(c.places.held)
 	})
 	buckets := []float64{.001, .01, .1, .5, 1, 2, 5}
 	m := metrics{
-		waiting: set.Gauges("tally_admission_waiting", "Work that waits for its turn.", "queue"),
-		waited:  set.Histograms("tally_admission_wait_seconds", "How long work waited, if it could not begin at once.", buckets, "queue"),
-		refused: set.Counters("tally_admission_refused_total", "Work that was refused as overloaded, by its queue, or for lack of memory.", "queue"),
+		waiting: set.Gauges("tally_admission_waiting", "Work that is waiting in an admission queue.", "queue"),
+		waited:  set.Histograms("tally_admission_wait_seconds", "How long work waited in an admission queue, if it could not begin at once.", buckets, "queue"),
+		refused: set.Counters("tally_admission_refused_total", "Work that was refused because the node was overloaded, by queue. Refusals for lack of memory have the label value memory.", "queue"),
 	}
 	m.refusedForMemory = m.refused.WithLabelValues("memory")
 	return m

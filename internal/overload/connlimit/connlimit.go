@@ -131,7 +131,7 @@ type Set struct {
 
 // NewSet adds a port to the budget. metric names Set.Evictions.
 func (b *Budget) NewSet(metric string) *Set {
-	evictions := prometheus.NewCounter(prometheus.CounterOpts{Name: metric, Help: "Connections closed because there were more than allowed."})
+	evictions := prometheus.NewCounter(prometheus.CounterOpts{Name: metric, Help: "Connections that were closed because the node had reached its limit on connections."})
 	s := &Set{Evictions: evictions, budget: b, open: map[net.Conn]*list.Element{}}
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -27,11 +27,11 @@ type metrics struct {
 func newMetrics() *metrics {
 	m := new(metrics)
 	m.connections = m.Gauges("tally_peer_connections", "Open connections from and to other nodes, by kind (raft, entries, calls).", "kind")
-	m.bytes = m.Counters("tally_peer_bytes_total", "Bytes received (in) and sent (out) after the hellos, by kind.", "kind", "direction")
+	m.bytes = m.Counters("tally_peer_bytes_total", "Bytes received (in) and sent (out) after the handshake, by kind of connection.", "kind", "direction")
 	m.refused = m.Counters("tally_peer_handshakes_refused_total", "Connections that ended before both nodes had accepted each other, by direction (in, out) and reason.", "direction", "reason")
-	m.calls = m.Counters("tally_peer_calls_total", "Calls to other nodes, by outcome: ok; not_sent and refused (without effect); broken and expired (effect unknown).", "outcome")
-	m.callSeconds = m.Histograms("tally_peer_call_seconds", "Latency of calls to other nodes that got a reply.", prometheus.ExponentialBuckets(0.0001, 2, 16)).WithLabelValues()
-	m.framesPerWrite = m.Histograms("tally_peer_frames_per_write", "Number of requests or replies in one write.", prometheus.ExponentialBuckets(1, 2, 11)).WithLabelValues()
+	m.calls = m.Counters("tally_peer_calls_total", "Calls to other nodes, by outcome: successful (ok), without effect (not_sent, refused), or with an unknown effect (broken, expired).", "outcome")
+	m.callSeconds = m.Histograms("tally_peer_call_seconds", "Latency of the calls to other nodes that received a response.", prometheus.ExponentialBuckets(0.0001, 2, 16)).WithLabelValues()
+	m.framesPerWrite = m.Histograms("tally_peer_frames_per_write", "Number of requests or responses in one write to another node.", prometheus.ExponentialBuckets(1, 2, 11)).WithLabelValues()
 	for _, class := range refusals() {
 		m.refused.WithLabelValues("in", string(class))
 		m.refused.WithLabelValues("out", string(class))

@@ -38,9 +38,9 @@ func newMetrics() *metrics {
 	return &metrics{
 		Set:              set,
 		storeLogsSeconds: set.Histograms("tally_storage_store_logs_seconds", "Time to make one batch of log entries durable.", prometheus.ExponentialBuckets(0.00025, 2, 14)).WithLabelValues(),
-		storeLogsEntries: set.Histograms("tally_storage_store_logs_entries", "Log entries in one batch.", prometheus.ExponentialBuckets(1, 2, 11)).WithLabelValues(),
-		errors:           set.Counters("tally_storage_errors_total", "Failed store calls. All except those of snapshots stop the node.", "operation"),
-		corruptions:      set.Counters("tally_storage_corruptions_total", "How often the node has found corrupt data, and has continued.", "part"),
+		storeLogsEntries: set.Histograms("tally_storage_store_logs_entries", "Log entries in one batch that is made durable.", prometheus.ExponentialBuckets(1, 2, 11)).WithLabelValues(),
+		errors:           set.Counters("tally_storage_errors_total", "Failed storage operations. Each failure stops the node, unless it concerns a snapshot.", "operation"),
+		corruptions:      set.Counters("tally_storage_corruptions_total", "How often the node has found corrupt data and continued to run, by part (log or snapshot).", "part"),
 	}
 }
 
@@ -58,11 +58,11 @@ func (m *metrics) register(registerer prometheus.Registerer, b Backing) error {
 	m.corruptions.WithLabelValues(partLog)
 	m.corruptions.WithLabelValues(partSnapshot)
 	m.GaugeFunc("tally_storage_last_corruption_time_seconds", "Unix time at which the node last found corrupt data, or 0.", func() float64 { return float64(m.lastCorruption.Load()) })
-	m.GaugeFunc("tally_storage_corrupt", "1 while the log or the newest snapshot has corruption that is not repaired yet, or a file is missing.", func() float64 {
+	m.GaugeFunc("tally_storage_corrupt", "1 while the log or the newest snapshot has corruption that is not repaired yet, or a needed file is missing.", func() float64 {
 		return metric.OneIf(m.corruptEntry.Load() > 0 || m.snapshotUnreadable.Load() || m.fileMissing.Load())
 	})
-	gauge("tally_storage_log_bytes", "Size of the files of the log. With boltdb it never shrinks; free pages are reused.", b.LogBytes)
-	gauge("tally_storage_free_bytes", "Free space on the disk of the data directory.", b.FreeBytes)
+	gauge("tally_storage_log_bytes", "Size of the log's files. With boltdb it never shrinks, because free pages are reused.", b.LogBytes)
+	gauge("tally_storage_free_bytes", "Free space on the disk of the data directory, or 0 if that disk has run out of inodes.", b.FreeBytes)
 	return m.Register(registerer)
 }
 

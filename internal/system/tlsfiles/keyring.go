@@ -128,7 +128,7 @@ func (k *Keyring) Collectors(subsystem string) []prometheus.Collector {
 		gauge := func(name, help string, value func(*x509.Certificate) time.Duration) {
 			collectors = append(collectors, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 				Namespace: "tally", Subsystem: subsystem, Name: name, ConstLabels: prometheus.Labels{"certificate": label},
-				Help: help + ": this node's (node), or that of the authority that signed it (ca).",
+				Help: help + ". The label says whether it is this node's certificate (node) or its CA's (ca).",
 			}, func() float64 { return value(of(k.Current())).Seconds() }))
 		}
 		gauge("tls_expiry_seconds", "Seconds until a certificate in use expires", func(c *x509.Certificate) time.Duration { return time.Until(c.NotAfter) })

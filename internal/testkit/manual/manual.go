@@ -1,5 +1,6 @@
 // Package manual reads the code blocks of the manual, so that tests can run them.
 // sdk/js/test/live/manual.js and scripts/lib/manual.sh do the same for other languages.
+// The package also keeps the manual's generated lists current.
 package manual
 
 import (

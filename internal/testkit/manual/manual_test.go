@@ -33,3 +33,32 @@ func TestBlocks(t *testing.T) {
 		}
 	}
 }
+
+func TestGenerated(t *testing.T) {
+	defer func(before bool) { *manual.Update = before }(*manual.Update)
+	const (
+		outdated = "Above\n<!-- generated: pets -->\n\n- cat\n\n<!-- end of pets -->\nBelow\n"
+		current  = "Above\n<!-- generated: pets -->\n\n- dog\n\n<!-- end of pets -->\nBelow\n"
+		unmarked = "Above\n<!-- generated: pets -->\n"
+	)
+	for _, test := range []struct {
+		before, after string
+		update, fails bool
+	}{
+		{before: current, after: current},
+		{before: outdated, after: outdated, fails: true},
+		{before: outdated, after: current, update: true},
+		{before: unmarked, after: unmarked, update: true, fails: true},
+	} {
+		page := filepath.Join(t.TempDir(), "page.md")
+		if err := os.WriteFile(page, []byte(test.before), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		r := new(recorder)
+		*manual.Update = test.update
+		manual.Generated(r, page, "pets", manual.Item("dog"))
+		if got, err := os.ReadFile(page); err != nil || string(got) != test.after || r.failed != test.fails {
+			t.Errorf("%+v: got %q, %v; failed: %t", test, got, err, r.failed)
+		}
+	}
+}
