@@ -44,10 +44,13 @@ With --prefix, it shows all groups that begin with the text, including new ones.
 without a group. It tells a consumer to discard its copy of all groups, because their current counters follow.
 
 With --prefix and any of --cursor-file, --since, --confirms and --once, the command reads the change feed,
-which never skips changes: if no node has them any more, the command fails. Nodes keep old changes if they
-run with --history. --cursor-file stores the position after the changes are printed. The next run continues
-there, regardless of --since and --after. After a crash, the last changes can be printed again. A lock on
+which never skips changes: if no node has them any more, the command fails. Nodes keep old changes for the
+time in their --history, by default one day. --cursor-file stores the position after the changes are printed.
+The next run continues there, regardless of --since and --after. After a crash, the last changes can be
+printed again. On Linux, the next run ends an incomplete last line before it writes new ones. A lock on
 FILE.lock refuses a second command with the same file.
+
+If the cluster becomes unreachable, the command keeps waiting, and prints a warning after --timeout.
 
 With --confirms, each confirmed hold appears as an event of the type confirm. The plain format omits its
 amount and its hold ID, so use -o json to distinguish sales from reservations.
@@ -77,7 +80,7 @@ A cursor that ends with +N counts events, so use it only with the same groups, p
 	c.Flags().StringVar(&w.after, "after", "", "start after this `cursor` or revision, or \"now\" (default: start with the current counters)")
 	c.Flags().IntVar(&w.count, "count", 0, "exit after this `number` of events (default: never)")
 	c.Flags().StringVar(&w.cursorFile, "cursor-file", "", "with --prefix: store the position in this `file`, and continue from it")
-	c.Flags().StringVar(&w.since, "since", "", "with --prefix: start at this `time` (RFC 3339, or a local date), or this long ago, such as 90m or 3d")
+	c.Flags().StringVar(&w.since, "since", "", "with --prefix: start at this `time` (RFC 3339, or a date, which means midnight in the local time zone), or this long ago, such as 90m or 3d")
 	c.Flags().BoolVar(&w.confirms, "confirms", false, "with --prefix: also show confirmed holds, as events of the type confirm")
 	c.Flags().BoolVar(&w.onceIDs, "once", false, "with --prefix: also show deduplication IDs, as events of the type once")
 	c.RunE = func(c *cobra.Command, args []string) error {
