@@ -1,4 +1,4 @@
-# Builds Tally's image from this checkout. docs/operating/containers.md explains how to run it.
+# Builds Tally's image from this checkout. docs/operating/install.md explains how to run it.
 # Releases get their image from deploy/packages/image.go instead, and a test keeps the two equal.
 
 FROM golang:1.26 AS build

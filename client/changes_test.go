@@ -172,7 +172,7 @@ func TestChangesSearchesAllNodes(t *testing.T) {
 	}
 }
 
-// ledger is a consumer that adds up changes as docs/using/changes.md says.
+// ledger is a consumer that adds up changes as docs/using/watches.md says.
 type ledger struct {
 	cursor    string
 	sums      map[counter.Name]int64

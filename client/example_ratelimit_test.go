@@ -125,7 +125,7 @@ func callerOf(address string) string {
 }
 
 // Limit each caller to 100 calls per day, and to 2 calls in any hour.
-// docs/using/rate-limits.md explains the recipes.
+// docs/using/recipes.md explains the recipes.
 func Example_rateLimit() {
 	node, _ := servertest.Open()
 	defer func() { _ = node.Close() }()

@@ -4,7 +4,7 @@ import "time"
 
 // Finding is a problem of a cluster, and what to do about it.
 type Finding struct {
-	Code     string   `json:"code"` // for programs; docs/reference/findings.md lists the codes
+	Code     string   `json:"code"` // for programs; docs/operating/troubleshooting.md lists the codes
 	Severity Severity `json:"severity"`
 	Text     string   `json:"text"` // what is wrong
 	Next     string   `json:"next"` // the next step

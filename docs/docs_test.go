@@ -104,20 +104,20 @@ func TestDocumentsAreLinked(t *testing.T) {
 	}
 }
 
-// TestContentsAreComplete checks that docs/README.md lists every page of the manual. The decisions
-// are listed as one folder.
+// TestContentsAreComplete checks that docs/README.md lists every page of the manual, and that the
+// internals list theirs. The decisions are listed as one folder.
 func TestContentsAreComplete(t *testing.T) {
-	contents, err := os.ReadFile("README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	for file := range documents(t) {
 		page, inManual := strings.CutPrefix(file, "docs/")
-		if !inManual || page == "README.md" || strings.HasPrefix(page, "decisions/") {
+		if !inManual || filepath.Base(page) == "README.md" || strings.HasPrefix(page, "decisions/") {
 			continue
 		}
-		if !strings.Contains(string(contents), "]("+page+")") {
-			t.Errorf("docs/README.md does not list %s", page)
+		contents := "README.md"
+		if name, isInternal := strings.CutPrefix(page, "internals/"); isInternal {
+			contents, page = "internals/README.md", name
+		}
+		if !strings.Contains(read(t, contents), "]("+page+")") {
+			t.Errorf("docs/%s does not list %s", contents, page)
 		}
 	}
 }

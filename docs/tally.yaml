@@ -56,7 +56,7 @@ non-voter: false
 
 # In place of the three settings above: the peer addresses of all nodes, the same list
 # on each. The nodes then bootstrap the cluster, join it and replace lost members by
-# themselves. node-id is only a name. See docs/operating/peers.md.
+# themselves. node-id is only a name. See docs/operating/members.md#automatic-membership.
 #   [tally-0.tally:9101, tally-1.tally:9101, tally-2.tally:9101]
 peers: []
 
@@ -70,7 +70,7 @@ restore-from: ""
 
 # --- TLS between nodes -------------------------------------------------------
 # PEM files: all three or none, and the same choice on every node. The node reloads
-# files that change. "tally certs" creates them; see docs/operating/secure.md.
+# files that change. "tally certs" creates them; see docs/operating/install.md#tls-and-tokens.
 
 # Trusted CAs.
 peer-tls-ca: ""
@@ -104,7 +104,7 @@ insecure: false
 #   (umask 077; openssl rand -base64 48 >secret)
 jwt-secret-file: ""
 
-# A second secret, accepted during a rotation (docs/operating/rotate.md).
+# A second secret, accepted during a rotation (docs/operating/upgrading.md#rotate-credentials).
 jwt-second-secret-file: ""
 
 # Public keys that verify tokens (RSA, EC or Ed25519), as PEM, certificates or JWKS.
@@ -115,14 +115,14 @@ jwt-key-file: []
 jwt-issuer: ""
 jwt-audience: ""
 
-# What callers with the role user may do (docs/using/rules.md). Everything else is refused.
+# What callers with the role user may do (docs/using/access.md). Everything else is refused.
 # Without this file, a user may do nothing.
 user-rules-file: ""
 
-# Users whose older tokens are refused (docs/operating/audit.md). SIGHUP reloads the file.
+# Users whose older tokens are refused (docs/operating/monitoring.md). SIGHUP reloads the file.
 revoked-tokens-file: ""
 
-# The application's identity provider (docs/operating/providers.md): its URL exactly as
+# The application's identity provider (docs/operating/security.md): its URL exactly as
 # in the iss claim, the required audience, and the URL of its public keys. If oidc-keys-url
 # is empty, the node finds the keys by OpenID Connect discovery.
 oidc-issuer: ""
@@ -148,14 +148,14 @@ oidc-may-claim: ""
 # Who may read /metrics: anyone, admin or nobody.
 metrics-for: anyone
 
-# For the API compatible with Tencent Cloud Chat (docs/using/original-api.md): the
+# For the API compatible with Tencent Cloud Chat (docs/using/tencent.md): the
 # file with the key of UserSigs, the application ID in them, and the users who may
 # call it. Without key and application ID its clients authenticate like all others.
 usersig-key-file: ""
 sdkappid: 0
 usersig-admins: [administrator]
 
-# A second key, accepted during a rotation (docs/operating/rotate.md).
+# A second key, accepted during a rotation (docs/operating/upgrading.md#rotate-credentials).
 usersig-second-key-file: ""
 # With identity jwt and rules: accept every valid UserSig as a token with the role user.
 usersig-users: false
@@ -194,13 +194,13 @@ memory-bytes-max: 0
 # groups or counters are refused with 409 state_full. Other changes and deletes continue.
 # Users with a rate limit are refused at 90%. The value of the leader applies.
 # The default is 1 GiB, or less if the memory of the node is limited: at most a quarter
-# of that limit. docs/operating/tuning.md has the formula.
+# of that limit. docs/operating/sizing.md has the formula.
 # state-bytes-max: 1GiB
 
 # Memory quotas for the groups under a prefix, each written as PREFIX=SIZE. For example,
 # ["tenant:*:=100MiB", "tenant:acme:=500MiB"] allows 100 MiB for each tenant, and more for
 # one of them. Use the same list on all nodes. A reload applies new sizes and exceptions
-# (docs/operating/quotas.md).
+# (docs/operating/sizing.md#questions-about-memory-quotas).
 prefix-bytes-max: []
 
 # Maximum number of writes that are waiting for the Raft log. More are refused with 503
@@ -208,12 +208,12 @@ prefix-bytes-max: []
 # proposals-max: 65536
 
 # --- Visitors without accounts -----------------------------------------------
-# Guests, and callers without a token (docs/using/visitors.md). Both need user-rules-file.
+# Guests, and callers without a token (docs/using/access.md). Both need user-rules-file.
 
 # The secret of guests' tokens, the same on all nodes. Without it there are no guests.
 guest-secret-file: ""
 
-# A second secret, accepted during a rotation (docs/operating/rotate.md).
+# A second secret, accepted during a rotation (docs/operating/upgrading.md#rotate-credentials).
 guest-second-secret-file: ""
 
 # Limits for the visitors at one IP address (IPv6: one /64) on this node; 0 is no limit.
@@ -255,7 +255,7 @@ user-calls-window: 5s
 # too_many_watchers. A watcher of several groups counts once for each. Live queries have a
 # second budget of this size, and count once for each 10 parts.
 # If the node requires tokens, users and services each have an additional reserve of 25%
-# (docs/reference/shared-resources.md).
+# (docs/internals/shared-resources.md).
 max-watchers: 65536
 
 # Maximum number of groups that one named client with the role user can watch on this
@@ -285,7 +285,7 @@ history: 24h
 history-bytes-max: 512MiB
 
 # --- Continuous backup -------------------------------------------------------
-# Use the same values on all nodes; see docs/operating/archive.md.
+# Use the same values on all nodes; see docs/operating/backup.md#continuous-backup.
 
 # The archive: s3://bucket/prefix, or a directory that all nodes share.
 backup-to: ""

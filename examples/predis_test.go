@@ -14,7 +14,7 @@ import (
 	"tally/internal/testkit/recipetest"
 )
 
-// TestPredis counts in Sentinel mode with the settings of docs/using/redis-failover.md. It needs
+// TestPredis counts in Sentinel mode with the settings of docs/using/redis.md. It needs
 // the Debian package php-predis. The first Sentinel is a node that never finds a leader.
 func TestPredis(t *testing.T) {
 	need.Program(t, "php")

@@ -1,4 +1,4 @@
-// Bills API calls in the same groups as quota.py: docs/using/recipes-usage.md.
+// Bills API calls in the same groups as quota.py: docs/using/recipes.md#usage-and-invoices.
 
 /**
  * @typedef {import('../sdk/js/types/index.d.ts').Chat} Chat

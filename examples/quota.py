@@ -1,4 +1,4 @@
-"""Meters an API and writes its invoices: docs/using/recipes-usage.md.
+"""Meters an API and writes its invoices: docs/using/recipes.md#usage-and-invoices.
 
 Install the client with pip install ./sdk/python, and start a cluster with scripts/cluster.sh up.
 If the cluster needs a token, put one with the role service into TALLY_TOKEN. Then:

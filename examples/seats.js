@@ -1,4 +1,4 @@
-// Reserves and sells seats with the same counters as seats/shop.go: docs/using/recipes-seats.md.
+// Reserves and sells seats with the same counters as seats/shop.go: docs/using/holds.md.
 
 /**
  * @typedef {import('../sdk/js/types/index.d.ts').Chat} Chat

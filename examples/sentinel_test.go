@@ -30,7 +30,7 @@ import (
 var failover = flag.Bool("failover", false, "run TestSentinelClients, which needs redis-py, and npm ci in sdk/js")
 
 // TestSentinelClients counts with four libraries in Sentinel mode, over TLS and with a token. Their
-// settings are those of docs/using/redis-failover.md. The leader is also their first Sentinel, which
+// settings are those of docs/using/redis.md. The leader is also their first Sentinel, which
 // is the worst case.
 func TestSentinelClients(t *testing.T) {
 	if !*failover {

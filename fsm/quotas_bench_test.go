@@ -11,7 +11,7 @@ import (
 )
 
 // BenchmarkQuotaMemory reports the heap memory that quotas add to a million groups, for
-// docs/reference/sizing.md.
+// docs/operating/sizing.md.
 func BenchmarkQuotaMemory(b *testing.B) {
 	for name, write := range map[string]func(i int) counter.Operation{
 		"prefixes":     func(i int) counter.Operation { return set(fmt.Sprintf("user:%d:posts", i), by("count", 1)) },

@@ -32,7 +32,7 @@ Each Redis port is also a Sentinel, for the master name mymaster.
   TALLY_REDIS_PORT   another first port for Redis clients
 
 Other TALLY_... variables are passed to the nodes, for example TALLY_LOG_LEVEL=debug.
-To require tokens (docs/operating/secure.md), set TALLY_IDENTITY=jwt and
+To require tokens (docs/operating/install.md), set TALLY_IDENTITY=jwt and
 TALLY_JWT_SECRET_FILE=~/.tally-secret. Then status, kill and pause need the token of
 an admin in TALLY_TOKEN or TALLY_TOKEN_FILE. Web pages of http://localhost and
 http://127.0.0.1 may call the nodes, unless TALLY_CORS_ORIGIN names other origins.

@@ -28,8 +28,8 @@ main() {
   printed '"likes":1}' '^n3-'
 
   step "the README's requests work unchanged"
-  quietly bash -ec "$(code_in README.md Walk-through console 2 | sed -n -e 's/^\$ //p' -e '/^  /p')"
-  printed '"modRevision":[0-9]*,"counters":{"likes":11}'
+  quietly bash -ec "$(code_in README.md Walk-through console 1 | sed -n -e 's/^\$ curl/curl/p' -e '/^  /p'); wait"
+  printed '"type":"increase","group":"room","key":"likes"'
 
   step "the image equals that of a release"
   mkdir dist

@@ -32,7 +32,7 @@ Each cluster writes to its own folder in the archive, called a series. If there 
 "tally backup --check" lists the series, and the times that can be restored.
 
 If "tally check" reports that log time is ahead of the clocks, --reset-time starts the new cluster at this machine's time, so check
-its clock first. Counters, holds and contributions then expire when they would have in the old cluster. Read docs/operating/clock.md.
+its clock first. Counters, holds and contributions then expire when they would have in the old cluster. Read docs/operating/backup.md#a-clock-was-ahead.
 
 ` + nextSteps + `
 

@@ -43,6 +43,6 @@ func resetTime(backup io.Reader, keepDeadlines bool) (_ io.ReadCloser, notes []s
 func (p *program) warnOfFutureTime(c fsm.Contents) {
 	if ahead := time.Until(time.UnixMilli(c.TimeMs)); ahead > backupAheadMax {
 		fmt.Fprintf(p.Stderr, "warning: the new cluster's log time is %v ahead of this machine's clock; if the clock is right, "+
-			"restore a backup with --reset-time, as in docs/operating/clock.md\n", ahead.Round(time.Second))
+			"restore a backup with --reset-time, as in docs/operating/backup.md#a-clock-was-ahead\n", ahead.Round(time.Second))
 	}
 }

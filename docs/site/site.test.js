@@ -75,40 +75,30 @@ test('the first hit of the search', async (t) => {
 
   await t.test('for a topic is its page', () => {
     const pages = {
-      'using/counters': ['increment', 'bounds', 'expiry', 'batch'],
-      'using/retries': ['idempotency key', 'retry'],
+      'using/counters': ['increment', 'bounds', 'expiry', 'batch', 'compare-and-set', 'stock'],
+      'using/retries': ['idempotency key', 'retry', 'deduplication', 'webhook'],
       'using/queries': ['live query', 'presence'],
       'using/holds': ['hold', 'cart'],
-      'using/contributions': ['contribution', 'GDPR'],
-      'using/rankings': ['ranking'],
-      'using/once': ['deduplication'],
-      'using/rate-limits': ['rate limit', 'rate limiting', 'sliding window'],
-      'using/watches': ['watch', 'long poll'],
-      'using/changes': ['change feed'],
-      'using/permissions': ['permissions'],
-      'using/rules': ['rules'],
-      'using/visitors': ['guest'],
-      'using/recipes': ['wallet'],
+      'using/contributions': ['contribution', 'GDPR', 'ranking', 'leaderboard'],
+      'using/watches': ['watch', 'long poll', 'change feed', 'history'],
+      'using/access': ['permissions', 'rules', 'guest'],
+      'using/recipes': ['wallet', 'rate limit', 'rate limiting', 'sliding window', 'throttle'],
       'using/go': ['Go client'],
-      'using/react': ['React'],
+      'using/javascript': ['React'],
       'using/redis': ['Redis'],
-      'using/socket': ['WebSocket'],
-      'using/original-api': ['userSig', 'Tencent'],
-      'operating/archive': ['point-in-time', 'S3'],
-      'operating/backup': ['backup', 'restore'],
-      'operating/containers': ['Docker'],
-      'operating/history': ['history'],
+      'using/tencent': ['userSig', 'Tencent'],
+      'operating/backup': ['backup', 'restore', 'point-in-time', 'S3'],
       'operating/import': ['import'],
+      'operating/install': ['Docker', 'TLS'],
       'operating/kubernetes': ['Kubernetes', 'Helm'],
       'operating/members': ['How do I replace a dead node?', 'add a node'],
       'operating/monitoring': ['monitoring', 'alerts'],
       'operating/proxies': ['nginx'],
-      'operating/quotas': ['memory quota'],
-      'operating/secure': ['TLS'],
+      'operating/sizing': ['memory quota'],
       'operating/upgrading': ['upgrade'],
       // These topics have no guide.
       'reference/cli': ['exit code'],
-      'reference/operations': ['compare-and-set'],
+      'reference/websocket': ['WebSocket'],
     }
     const wrong = Object.entries(pages).flatMap(([page, topics]) => misses(topics, (hit) => hit.startsWith(`/docs/${page}.html#`)))
     assert.deepEqual(wrong, [])
@@ -132,7 +122,7 @@ test('the first hit of the search', async (t) => {
 })
 
 test('CommonJS is highlighted', () => {
-  const [block] = /class="language-cjs.*?<\/pre>/s.exec(built('docs/using/platforms.html')) ?? ['']
+  const [block] = /class="language-cjs.*?<\/pre>/s.exec(built('docs/using/javascript.html')) ?? ['']
   assert.match(block, /<span style="[^"]+">const</)
 })
 
@@ -155,7 +145,7 @@ test('on a phone, without other hosts', async (t) => {
     await page.getByRole('button', { name: 'Search' }).click()
     await page.locator('#localsearch-input').fill('point-in-time')
     await page.locator('a.result').first().click()
-    await page.waitForURL(/\/docs\/operating\/archive\.html/)
+    await page.waitForURL(/\/docs\/operating\/backup\.html/)
     await page.locator('main').getByRole('heading', { name: /point-in-time/i }).first().waitFor()
   })
 
@@ -213,7 +203,7 @@ test('on a phone, without other hosts', async (t) => {
 
   await t.test('the table of speeds shows all its digits', async () => {
     await open('')
-    const table = page.locator('table', { hasText: 'etcd' }).first()
+    const table = page.locator('table', { hasText: 'Redis' }).first()
     assert.equal(await table.evaluate((element) => element.scrollWidth - element.clientWidth), 0)
   })
 

@@ -1,4 +1,4 @@
-// The blog of docs/using/like-button.md: likes, views, claps and a ranking.
+// The blog of docs/using/tutorial.md: likes, views, claps and a ranking.
 
 import { useEffect } from 'react'
 import { connect } from 'tally-sdk'

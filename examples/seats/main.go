@@ -1,4 +1,4 @@
-// Seats sells the seats of a show, as docs/using/recipes-seats.md describes. It reads commands from
+// Seats sells the seats of a show, as docs/using/holds.md describes. It reads commands from
 // standard input. Each can be repeated after an error, and can arrive late.
 //
 // Start a cluster with scripts/cluster.sh up, and run: go run ./examples/seats 127.0.0.1:8101

@@ -65,7 +65,7 @@ monitoring:
   alerts: true
   labels: {}
 
-# Continuous backup to a bucket; see docs/operating/archive.md.
+# Continuous backup to a bucket; see docs/operating/backup.md#continuous-backup.
 archive:
   # s3://bucket/prefix
   to: ""

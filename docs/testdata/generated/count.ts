@@ -1,5 +1,5 @@
 // This program uses the types that scripts/install_test.sh generates from openapi.yaml, without a cast.
-// It does not retry: see docs/using/other-clients.md.
+// It does not retry: see docs/using/retries.md#write-a-client-in-another-language.
 
 import createClient from 'openapi-fetch'
 import type { components, paths } from './api.js'

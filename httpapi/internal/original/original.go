@@ -1,6 +1,6 @@
 // Package original emulates the server API of Tencent Cloud Chat ("the original"). It has Tencent's
 // bodies and error codes, but uses Tally's backend. Every reply has status 200.
-// docs/reference/tencent.md lists the differences.
+// docs/using/tencent.md lists the differences.
 package original
 
 import (

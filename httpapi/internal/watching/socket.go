@@ -31,7 +31,7 @@ const (
 )
 
 // A socket is a WebSocket that carries the subscriptions and requests of one client.
-// docs/using/socket.md describes its messages.
+// docs/reference/websocket.md describes its messages.
 //
 // One goroutine reads (socketreader.go). The rounds of package live write the results of queries, and
 // each watch of groups has a goroutine (subscription.go), as has each request (socketrequests.go). A

@@ -8,7 +8,7 @@ import (
 // checkLimit checks that no user made more changes than the nodes allow within a window of log
 // time. A leader that got its state from a snapshot does not know about the calls that the snapshot
 // covers. Windows that span a snapshot restore are counted but excused, as
-// docs/reference/time.md explains.
+// docs/concepts/guarantees.md#what-if-a-clock-is-wrong explains.
 func checkLimit(r *replay, nodes nodeconfig.Settings) Result {
 	limitCalls, limitWindowMs := nodes.UserMutationsMax, nodes.UserCallsWindow.Milliseconds()
 	result := newResult("limit")

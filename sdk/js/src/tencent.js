@@ -1,4 +1,4 @@
-// The names, results and codes of Tencent Cloud Chat's Web SDK: docs/using/original-api.md.
+// The names, results and codes of Tencent Cloud Chat's Web SDK: docs/using/tencent.md.
 
 import { batchRequest, decodeResult, singleRequest, withoutOperation } from './requests/change.js'
 import { checkNoOnce } from './requests/advice.js'

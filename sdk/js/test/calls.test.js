@@ -1,4 +1,4 @@
-// Calls when nodes and connections fail: docs/using/retries.md, "After a timeout".
+// Calls when nodes and connections fail: docs/using/retries.md.
 
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'

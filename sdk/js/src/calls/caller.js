@@ -42,7 +42,7 @@ const NETWORK_TIMEOUT = 2801
 
 /**
  * Completes one call, with several nodes and attempts but one idempotency key.
- * docs/using/retries.md, "After a timeout", has the rules.
+ * docs/using/retries.md has the rules.
  */
 export class Caller {
   #endpoints

@@ -1,4 +1,4 @@
-// Reads every change of a prefix from a stored position: docs/using/changes.md.
+// Reads every change of a prefix from a stored position: docs/using/watches.md.
 
 import { TallyError, givenUp, notReady } from '../errors.js'
 import { decodeInt64 } from '../int64.js'

@@ -1,4 +1,4 @@
-// One WebSocket to one node. docs/using/socket.md describes its messages.
+// One WebSocket to one node. docs/reference/websocket.md describes its messages.
 
 import { TallyError } from '../errors.js'
 import { inPage, webSocketClass } from '../platform.js'
