@@ -180,7 +180,7 @@ func TestNoSecondHelpingAfterARestart(t *testing.T) {
 }
 
 // Snapshots do not contain the calls of users. A node that leads soon after it started from a
-// snapshot knows only later calls. docs/concepts/guarantees.md documents this.
+// snapshot knows only later calls. docs/internals/time-and-retries.md documents this.
 func TestSnapshotsHoldNoCalls(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{Configure: withSmallLog}, func(t *testing.T, c *clustertest.Cluster) {
 		begin := time.Now()

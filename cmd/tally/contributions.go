@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -60,6 +61,9 @@ func (p *program) completeContribution(c *cobra.Command, form string, best *keep
 		}
 		if at := slices.IndexFunc(args[2:], lacksValue); at >= 0 && *best != 0 { // a time of 1 could never be beaten
 			return usagef("--keep needs a value to compare; write %s=VALUE", args[2+at])
+		}
+		if at := slices.IndexFunc(*others, func(key string) bool { return strings.Contains(key, ",") }); at >= 0 { // as one key, it would allow a second vote
+			return usagef("--exclusive %s has a comma; repeat --exclusive for each counter, or use \"tally batch\" if a key contains a comma", (*others)[at])
 		}
 		options, err := life.options()
 		if err != nil {

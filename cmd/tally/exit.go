@@ -23,7 +23,7 @@ const (
 	exitUnreachable = 4  // no node answers, or there is no leader; nothing was changed
 	exitOutput      = 5  // the command succeeded, but its result could not be written
 	exitOutOfBounds = 6  // --min, --max or the held amount does not allow the change; nothing was changed
-	exitRepeated    = 7  // the ID of --once is known; nothing was changed
+	exitRepeated    = 7  // the ID of --once is known, or the hold is confirmed; nothing was changed
 	exitCondition   = 8  // a condition of a batch is not met; nothing was changed
 	exitUsage       = 64 // EX_USAGE of sysexits.h; 2 is the exit code of a panic in Go
 	exitInterrupted = 130
@@ -38,7 +38,7 @@ const exitCodes = `Exit codes:
   4    no node answers, a proxy blocks the request, or there is no leader; nothing was changed
   5    success, but the result could not be written to standard output
   6    --min, --max or the held amount does not allow the change; nothing was changed
-  7    a change with the same --once ID was already applied; nothing was changed now
+  7    a change with the same --once ID was already applied, or the hold is already confirmed; nothing was changed now
   8    a condition ("require") in a batch is not met; nothing was changed
   64   wrong arguments or settings
   130  interrupted by Ctrl-C
@@ -138,7 +138,7 @@ func explainCode(err error, text string) explanation {
 		}
 	case errors.Is(err, counter.OutOfBounds):
 		e.code = exitOutOfBounds
-	case errors.Is(err, counter.AlreadyApplied):
+	case errors.Is(err, counter.AlreadyApplied), errors.Is(err, counter.HoldConfirmed):
 		e.code = exitRepeated
 	case errors.Is(err, counter.ConditionFailed):
 		e.code = exitCondition

@@ -25,7 +25,7 @@ import (
 var seeds = flag.Int("seeds", 1, "how many sequences TestAgainstRedis sends")
 
 // TestAgainstRedis sends the same commands to Tally and to Redis. It avoids only the differences that
-// docs/using/redis.md lists.
+// docs/using/redis.md and docs/internals/redis-port.md list.
 func TestAgainstRedis(t *testing.T) {
 	socket := startRedis(t)
 	ahead := time.Since(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)) // of virtual time
