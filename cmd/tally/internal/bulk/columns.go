@@ -113,8 +113,6 @@ func (t *Table) noteIgnored(what, name string) {
 	case t.options.Layout == nil && likeUser.MatchString(name) && t.options.Users != IgnoreUsers:
 		advice = `; only "user" says whose contribution a row is`
 	case t.options.Layout == nil:
-	case meaning == userColumn && t.options.Users == DetectUsers:
-		advice = "; to import the counts as the contributions of these users, pass --contributions"
 	case meaning == expiresColumn:
 		advice = "; an import with --counter sets no expiry times"
 	default:
@@ -123,9 +121,12 @@ func (t *Table) noteIgnored(what, name string) {
 	t.notef("the %s %s is ignored%s", what, hint.Shorten(name), advice)
 }
 
-// checkIgnored returns an error if an unknown column or field seems to be meant as expires. If it
-// were ignored, the counters would stay for ever.
+// checkIgnored returns an error if an unknown column or field seems to be meant as expires or user. If it
+// were ignored, the counters would stay for ever, or count a user's like twice.
 func (o Options) checkIgnored(name string) error {
+	if o.Layout != nil && o.Users == DetectUsers && indexOfColumn(fixedColumns, name) == userColumn {
+		return fmt.Errorf("%s may say whose counts a row has; pass --contributions to import them as these users' contributions, or --contributions=false to ignore it", hint.Shorten(name))
+	}
 	if o.Layout == nil && likeExpires.MatchString(name) {
 		return fmt.Errorf("%s is unknown; rename it to \"expires\", or remove it", hint.Shorten(name))
 	}

@@ -110,7 +110,7 @@ func (t *Table) checkHeader(h *header) error {
 			return fmt.Errorf("the column %s is there twice; remove or rename one", hint.Shorten(name))
 		case column >= 0, name == "":
 		default:
-			if err := t.options.checkIgnored(name); err != nil && h.at[expiresColumn] < 0 {
+			if err := t.options.checkIgnored(name); err != nil && (t.options.Layout != nil || h.at[expiresColumn] < 0) {
 				return fmt.Errorf("the column %w", err)
 			}
 			t.noteIgnored("column", name)

@@ -132,6 +132,7 @@ func TestImportNeverDropsDoublesOrRenamesARow(t *testing.T) {
 		options := Options{AddUp: rapid.Bool().Draw(rt, "addUp"), Names: rapid.SampledFrom([]Names{Spreadsheet, Exact}).Draw(rt, "names"), Sums: []string{"gifts"}}
 		if columns {
 			options.Layout, prefix = layoutOf(t, users, "item:{item name}", "gifts=Gifts", "likes=Likes"), "item:"
+			options.Users = map[bool]Users{true: RequireUsers, false: IgnoreUsers}[users]
 		}
 		separator := rapid.SampledFrom([]rune{',', ';', '\t', '|', 0}).Draw(rt, "separator")
 		text := save(rt, tableOf(facts, columns), separator)

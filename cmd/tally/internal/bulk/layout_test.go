@@ -29,7 +29,7 @@ func TestTablesAsPeopleSaveThem(t *testing.T) {
 		{name: "a heading of two lines", text: strings.Replace(plain, "Page path", "\"Page \npath\"", 1)},
 		{name: "rows without counts", text: plain + ",,,9\n/new,,,\n"},
 		{name: "two files in one", text: strings.Replace(plain, "/café", "Page path,Views,Likes,Views per user\n/café", 1)},
-		{name: "columns that have a meaning elsewhere", text: "Page path,Views,Likes,Expiry date,value,user\n/,1200,3,soon,x,ann\n/café,139,,,,\n"},
+		{name: "columns that have a meaning elsewhere", text: "Page path,Views,Likes,Expiry date,value,key\n/,1200,3,soon,x,ann\n/café,139,,,,\n"},
 		{name: "mysql", text: "Page path\tViews\tLikes\n/\t1200\t3\n/café\t139\tNULL\n", names: MySQL},
 		{name: "JSON Lines", text: `{"Page path":"/","views":1200,"likes":"3","x":[]}` + "\n" + `{"page path":"/café","views":139}`},
 	} {
@@ -51,7 +51,11 @@ func TestTemplates(t *testing.T) {
 		{"stock", "in:{Shop}:{a=b}=Pieces", false, "stock|in:north:x|6|"},
 		{"stock", "bought=Pieces", true, "stock|bought\tann|6|"},
 	} {
-		table, err := Parse([]byte(file), now, Options{Layout: layoutOf(t, test.users, test.group, test.counter)})
+		options := Options{Layout: layoutOf(t, test.users, test.group, test.counter), Users: IgnoreUsers}
+		if test.users {
+			options.Users = RequireUsers
+		}
+		table, err := Parse([]byte(file), now, options)
 		if err != nil || describe(table.rows) != test.want {
 			t.Errorf("%+v: got %+v, %v", test, table, err)
 		}
@@ -81,6 +85,7 @@ func TestMistakesInTablesAreNamed(t *testing.T) {
 		"Pages\nPage;Views;Like\n/;1;2": `the column "Likes" is missing; line 2 has the columns "Page", "Views", "Like"`,
 		`{"page":"/","views":1}`:        `no line has "Likes"; the file has the fields "Page", "Views"`,
 		"Page,Views,Likes,views":        `line 1: the column "views" is there twice`,
+		"Page,Views,Likes,User":         `line 1: the column "User" may say whose counts a row has; pass --contributions`,
 		header + ",221,3":               `line 2: the row has counts, but its column "Page" is empty`,
 		header + "/,1,n/a":              `line 2: in the column "Likes", the value "n/a" is not a whole number`,
 		header + "/,1,200,":             "line 2: the row has 4 cells, but the header has 3",
@@ -106,11 +111,10 @@ func TestMistakesInTablesAreNamed(t *testing.T) {
 func TestNotesOnTables(t *testing.T) {
 	layout := layoutOf(t, false, "video:{Content}", "views=Views")
 	for text, want := range map[string]string{
-		"Content,Title,Views\na,A,3":      "[]",
-		"Content,Views\nTotal,3\na,3":     `rows that look like totals: 1, such as "Total" in line 2`,
-		"Content,Title,Views,\na,A,":      "[]",
-		"Content,Views,expires\na,3,1h":   "sets no expiry times",
-		"Content,Views,User\na,3,someone": "pass --contributions",
+		"Content,Title,Views\na,A,3":    "[]",
+		"Content,Views\nTotal,3\na,3":   `rows that look like totals: 1, such as "Total" in line 2`,
+		"Content,Title,Views,\na,A,":    "[]",
+		"Content,Views,expires\na,3,1h": "sets no expiry times",
 	} {
 		if table, err := Parse([]byte(text), now, Options{Layout: layout}); err != nil || !strings.Contains(fmt.Sprint(table.Notes), want) {
 			t.Errorf("%q: got %+v, %v", text, table, err)
