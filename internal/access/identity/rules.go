@@ -135,9 +135,9 @@ func (p Principal) missingRule(verb Verb, groups scope, key string, amount uint6
 		case !r.allows(who, verb):
 		case verb == Contribute && r.exclusive && r.covers(&p, verb, groups): // a new rule would allow a second vote
 			return insufficient("no rule allows this; if %q is one of the choices, add it to the keys in line %d of --user-rules-file", key, r.line)
-		case !r.hasKey(key):
-		case r.claimed && p.isGranted(r.groups, groups):
+		case r.claimed && !p.claimsGroups() && (r.hasKey(key) || key == allKeys) && p.isGranted(r.groups, groups):
 			return insufficient(`the rule in line %d of --user-rules-file is only for tokens with the claim "groups"; get a token that has it`, r.line)
+		case !r.hasKey(key):
 		default:
 			if err := checkName(r.groups, p.User, groups); err != nil {
 				return err
@@ -145,7 +145,13 @@ func (p Principal) missingRule(verb Verb, groups scope, key string, amount uint6
 		}
 	}
 	missing := rule{who: who, groups: []*groupPattern{groups.forAnyUser(p.User)}, max: int64(min(max(amount, 1), math.MaxInt64)), claimed: p.claimsGroups()}
+	writer, gate := p.nearestWriter(verb, groups, key)
+	missing.while = gate
 	switch {
+	case writer != nil && !p.IsAnonymous() && writer.who&who == 0:
+		return insufficient(`no rule allows this; the rule in line %d of --user-rules-file is for other callers, so check its "who"`, writer.line)
+	case writer != nil && !p.IsAnonymous():
+		return insufficient("no rule allows this, because it needs the permission %s; the rule in line %d of --user-rules-file gives only %s; send a request that it allows, or change that rule", verb, writer.line, join(writer.may))
 	case !missing.groups[0].isAnchored():
 		return insufficient(`no rule allows this; for a group of one user, choose an ID that begins with fixed text, and add a rule with a pattern such as "user:{sub}" to --user-rules-file`)
 	case p.IsAnonymous():
@@ -154,6 +160,21 @@ func (p Principal) missingRule(verb Verb, groups scope, key string, amount uint6
 		return insufficient("no rule allows this; use role service for a backend, or start the nodes with a --user-rules-file that has %s", missing.text(verb, key))
 	}
 	return insufficient("no rule allows this; --user-rules-file would need %s", missing.text(verb, key))
+}
+
+// nearestWriter returns the first rule that lets any callers write the counter of a refused write, and the
+// gate of the group. A second rule for that counter would lack the first one's limits, so none is suggested.
+func (p Principal) nearestWriter(verb Verb, groups scope, key string) (writer *rule, gate string) {
+	for i := range p.rules.list {
+		r := &p.rules.list[i]
+		if !verb.writes() || !slices.ContainsFunc(r.may, Verb.writes) || !p.isGranted(r.groups, groups) {
+			continue
+		}
+		if gate = cmp.Or(gate, r.while); writer == nil && r.hasKey(key) {
+			writer = r
+		}
+	}
+	return writer, gate
 }
 
 // forAnyUser returns a pattern for s, with the placeholder where the user's name is a part of the
@@ -183,6 +204,9 @@ func (r *rule) text(verb Verb, key string) string {
 	text += ", may: [" + join(may) + "]"
 	if verb.writesAmount() {
 		text += fmt.Sprintf(", max: %d", r.max)
+	}
+	if r.while != "" {
+		text += fmt.Sprintf(", while: %q", r.while)
 	}
 	if r.claimed { // otherwise the rule would give the group to all users
 		text += ", claimed: true"

@@ -77,12 +77,12 @@ func TestRulesForChanges(t *testing.T) {
 		{request{clap(11)}, `line 4 of --user-rules-file allows at most 10; this would need max: 11`},
 		{request{clap(6), change(counter.Decrease, "live:1", "claps", -5)}, "max: 11"},
 		{request{change(counter.Decrease, "live:1", "claps", math.MinInt64)}, "max: 9223372036854775808"},
-		{request{clap(-1)}, `need {groups: ["live:1"], keys: ["claps"], may: [read, decrease], max: 1}`},
-		{request{change(counter.Decrease, "live:1", "claps", 0)}, "may: [read, decrease], max: 1}"},
-		{request{change(counter.Increase, "live:1", "likes", 1)}, `keys: ["likes"], may: [read, increase], max: 1}`},
-		{request{change(counter.Set, "live:1", "claps", 7)}, "may: [set], max: 7}"},
-		{request{change(counter.Set, "live:1", "claps", -1)}, "may: [set], max: 1}"},
-		{request{expiring(clap(1), "")}, "may: [delete]}"},
+		{request{clap(-1)}, "permission decrease; the rule in line 4"},
+		{request{change(counter.Decrease, "live:1", "claps", 0)}, "permission decrease"},
+		{request{change(counter.Increase, "live:1", "likes", 1)}, "permission increase; the rule in line 2"},
+		{request{change(counter.Set, "live:1", "claps", 7)}, "permission set"},
+		{request{change(counter.Set, "live:1", "claps", -1)}, "permission set"},
+		{request{expiring(clap(1), "")}, "permission delete"},
 		{request{expiring(clap(1), "h")}, "holds"},
 		{request{{Kind: counter.Release, Group: "live:1", Hold: "h"}}, "holds"},
 		{request{{Kind: counter.Confirm, Group: "live:1", Hold: "h"}}, "holds"},
@@ -323,13 +323,24 @@ func TestNoRuleIsSuggestedForAGate(t *testing.T) {
 		{change(counter.Set, "live:1", "open", 0), advice},
 		{change(counter.Increase, "live:1", "open", 1), advice},
 		{counter.Operation{Kind: counter.Delete, Group: "live:1", All: true}, advice},
-		{change(counter.Set, "live:1", "claps", 1), "would need"},
+		{change(counter.Set, "live:1", "claps", 1), `max: 1, while: "open"}`},
 		{change(counter.Set, "door", "open", 1), "would need"},
 	} {
 		wantForbidden(t, c.o, p.CheckOperation(&c.o), c.refusal)
 	}
 	_, err := p.CheckKeys(identity.Read, "live:1", []string{"open"})
 	wantForbidden(t, "a read", err, `keys: ["open"], may: [read]}`)
+}
+
+// A pasted rule would lack the limits of the one that is there.
+func TestNoRuleIsSuggestedBesideAnother(t *testing.T) {
+	vote := change(counter.Contribute, "poll", "yes", 1)
+	vote.Contributor = "ann"
+	p := ruled(t, `- {groups: [poll], keys: ["yes", "no"], may: [read, contribute], max: 1, exclusive: true, who: [guests]}`, nil)
+	wantForbidden(t, vote, p.CheckOperation(&vote), `line 1 of --user-rules-file is for other callers`)
+
+	_, err := ruled(t, `- {groups: ["room:*"], keys: [claps], may: [read], claimed: true}`, nil).CheckKeys(identity.Read, "room:2", nil)
+	wantForbidden(t, "a read of all keys", err, `only for tokens with the claim "groups"`)
 }
 
 func TestSetNeedsReadOnlyWithKeep(t *testing.T) {
