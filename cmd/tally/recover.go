@@ -15,7 +15,8 @@ import (
 
 // nextSteps tells the user how to proceed after restore, recover or migrate. Each line is complete.
 const nextSteps = `The result is a new cluster that has only this node.
-On each of the other machines, stop the node and run "tally set-aside", unless you have done that already.
+If this is only a test, leave the other nodes alone.
+Otherwise, stop each of them and run "tally set-aside" for it, unless you have done that already.
 Then start this node, and then the others, all with the settings that they had.
 To listen on an address other than loopback, a node needs TLS and tokens, or --insecure.`
 

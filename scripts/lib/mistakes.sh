@@ -101,7 +101,7 @@ repeat_restore() {
   stops 1 "${step2[@]}"
   cp "$work/1/root/root/tally.backup" "$work/2/root/root/"
   paste_and_leave 2 "${step2[@]}"
-  await "the second restored node names the first" status_says 2 'n1 at 10.0.0.1:9101.*set its data aside instead'
+  await "the second restored node names the first" status_says 2 'if that was a mistake.*n1 at 10.0.0.1:9101'
   refuses_writes 2 'n1 at'
   set_aside 2
 

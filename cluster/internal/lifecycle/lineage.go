@@ -57,7 +57,8 @@ func merge(a, b message.Lineage) message.Lineage {
 	}
 }
 
-// learnLineage lets each named address stand for the first node that answers there, and for no later one.
+// learnLineage lets each named address stand for the first cluster that answers there, and for no later one. An
+// empty node does not count, because it may still join an earlier restore.
 func (d *decision) learnLineage() {
 	if !d.isRestored() {
 		return
@@ -69,7 +70,7 @@ func (d *decision) learnLineage() {
 			news = *a.Info.Lineage
 		} else if evidence := d.next.evidence(a); evidence == peer.EvidenceNamed {
 			news = message.Lineage{Found: []string{Short(a.Hello.ClusterID)}, Answered: []string{a.Address}}
-		} else if a.Err == nil && slices.Contains(lineage.Named, a.Address) && (evidence > 0 || !d.isForeign(a.Hello)) {
+		} else if a.Err == nil && slices.Contains(lineage.Named, a.Address) && (evidence > 0 || a.Hello.ClusterID == d.ClusterID) {
 			news.Answered = []string{a.Address}
 		}
 		*lineage = merge(*lineage, news)

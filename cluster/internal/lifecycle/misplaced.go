@@ -36,7 +36,7 @@ func (d *decision) checkSettings() {
 	foreign, problem := strings.Join(d.next.Record.Foreign, " and "), ""
 	switch {
 	case d.Peers == nil && foreign != "":
-		problem = fmt.Sprintf("%s has data of a cluster and cannot join that of %s, which belongs to another cluster; "+
+		problem = fmt.Sprintf("%s has data of another cluster, so it cannot join the one at %s; "+
 			`to join it, stop %[1]s and run "tally set-aside" for it; otherwise correct --join`, d.ID, foreign)
 	// With a majority of the listed voters as its members, no second cluster with this list can be ready.
 	case foreign != "" && 2*len(d.watched()) >= d.Peers.Voters:

@@ -90,8 +90,9 @@ func (d *decision) awaitOldCluster() {
 	switch {
 	case len(names) > 0:
 		d.become(Waiting, counter.ReasonOldCluster, fmt.Sprintf(`%s was restored or recovered, and serves no clients while another cluster may run; `+
-			`stop the old nodes (%s), run "tally set-aside" for each, and start them again; `+
-			`if one of them will never come back, stop %[1]s and repeat the restore or recovery; to keep their data, stop %[1]s and set its data aside instead`, d.ID, strings.Join(names, ", ")))
+			`if that was a mistake, stop %[1]s, run "tally set-aside" for it, and move its earlier data back from the folder old; `+
+			`otherwise stop the old nodes (%[2]s), run "tally set-aside" for each, and start them again; `+
+			`if one of them will never come back, stop %[1]s and repeat the restore or recovery`, d.ID, strings.Join(names, ", ")))
 	case !d.Complete || d.Now.Sub(d.Started) < silence || d.Now.Sub(d.next.oldNodeAt) < silence:
 		d.become(Waiting, counter.ReasonChecking, d.ID+" was restored or recovered, and is checking that the old nodes have stopped; try again in a few seconds")
 	default:
