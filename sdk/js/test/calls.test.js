@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { Endpoints } from '../src/transport/endpoints.js'
-import { TIM } from '../src/index.js'
+import { TIM, connect } from '../src/index.js'
 import { Scope } from '../src/scope.js'
 import { send } from '../src/transport/request.js'
 import { FakeNode, json, problem, reset, silence } from './fakenode.js'
@@ -223,6 +223,16 @@ const resendingPlatforms = {
   },
 }
 for (const [name, enter] of Object.entries(resendingPlatforms)) {
+  test(`no new key in ${name} at the rate limit`, async (t) => {
+    enter(t)
+    const node = await FakeNode.start(t, [limited], json({ group: 'g', revision: 7, counters: { n: '1' } }))
+    const tally = connect(node.url, { userID: 'ann' })
+    t.after(() => tally.destroy())
+    await tally.increase('g', 'n')
+    const keys = node.received.map(({ headers }) => headers['idempotency-key'])
+    assert.deepEqual(keys, [keys[0], keys[0]])
+  })
+
   test(`no new key in ${name} if a full table has evicted the old one`, async (t) => {
     enter(t)
     const node = await FakeNode.start(t, [expired(Date.now() + 120_000)], increased)

@@ -1,7 +1,7 @@
 import { TallyError } from '../errors.js'
 import { CLICK } from '../names.js'
 import { checkIdempotencyKey, checkOptions } from '../parameters.js'
-import { inPage } from '../platform.js'
+import { inPage, mayResend } from '../platform.js'
 import { copyJSON } from '../portable.js'
 import { Scope } from '../scope.js'
 import { batchRequest, byCaller, decodeResult } from '../requests/change.js'
@@ -206,9 +206,10 @@ export class Calls {
     request.inBulk = this.#bulks && (idempotencyKey === undefined || !request.single)
     if (idempotencyKey !== undefined) return this.#repeats.send(idempotencyKey, operations, request, identity, scope)
     if (!patient) return this.session.caller.call(request, identity, scope)
-    return this.#callUntilLimited(request, identity, scope, (error) => {
+    return this.#callUntilLimited(request, identity, scope, async (error) => {
       this.#limited = identity
       this.#sender.postpone(error)
+      if (mayResend()) return false // the refusal may be that of a copy, so the change must keep its key
       return this.#separate ? this.#sendQueuedInContext(change, identity) : this.#sendQueued(change, identity)
     })
   }
