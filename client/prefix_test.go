@@ -64,7 +64,7 @@ func (g *groupCopy) apply(e client.Event) {
 func TestCopyOfChangingGroups(t *testing.T) {
 	need.Slow(t)
 	forgetful := func(config *server.Config) {
-		config.WatchEventsMax = 300
+		config.WatchEventsMax, config.History = 300, 0
 		config.SnapshotInterval, config.SnapshotThreshold, config.TrailingLogs = time.Second, 200, 50
 	}
 	clustertest.Run(t, clustertest.Options{Configure: forgetful}, func(t *testing.T, c *clustertest.Cluster) {
