@@ -266,7 +266,7 @@ func incidents() []incident {
 		},
 		{
 			name: "a million keys arrive", section: "Idempotency keys are forgotten early", nodes: 1, minutes: 2,
-			configure: func(c *server.Config) { c.BackupTo = "" },
+			configure: func(c *server.Config) { c.BackupTo, c.HighestLevel = "", 8 }, // from level 9 on, it takes several million
 			begin:     func(s *scene) { s.fillIdempotencyTable() },
 			findings:  []string{"keys_forgotten"}, alerts: []string{"TallyKeysForgotten"},
 		},
