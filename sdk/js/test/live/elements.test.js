@@ -123,7 +123,7 @@ test('from an empty server to likes, and back from its backup', skipFor(missingF
   await ann.locator('tally-count').getByText('3', { exact: true }).waitFor()
 
   // A refused click is taken back, and the visitor is not shown the reason.
-  await server.run("sed -i /contribute/d /etc/tally/rules.yaml\nsystemctl restart tally")
+  await server.run("sed -i '/post:.*contribute/d' /etc/tally/rules.yaml\nsystemctl restart tally")
   await button(ann, 'Like 1', true).click()
   await ann.getByRole('status').getByText('Your click was not saved.').waitFor({ state: 'attached' })
   await button(ann, 'Like 1', true).waitFor()

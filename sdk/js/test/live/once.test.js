@@ -101,7 +101,7 @@ describe('once', skipFor(missingForCluster()), () => {
       [(options) => tally.decrease(group, 'a', { ...options, min: 0 }), { value: 5 }],
       [(options) => tally.delete(group, 'a', options), true],
       [(options) => tally.confirmHold(group, 'h', options), undefined],
-      [(options) => tally.releaseHold(group, 'h', options), false],
+      [(options) => tally.releaseHold(group, 'other', options), false],
       [(options) => tally.contribute(group, 'b', { ...options, user: 'ann' }), { value: 1, counter: 1, contributors: 1 }],
       [(options) => tally.increaseContribution(group, 'b', { ...options, user: 'ann' }), { value: 2, counter: 2, contributors: 1 }],
       [(options) => tally.withdraw(group, 'b', { ...options, user: 'ann' }), { value: 0, counter: 0, contributors: 0 }],
@@ -117,7 +117,7 @@ describe('once', skipFor(missingForCluster()), () => {
       assert.ok(error instanceof TallyError, `change ${i} was made twice`)
       assert.deepEqual([error.reason, error.definite, error.operation], ['already_applied', true, undefined])
     }
-    await assert.rejects(tally.batch([{ op: 'increase', group, key: 'a' }, { op: 'confirmHold', group, hold: 'h' }], { once: 'new' }), { reason: 'hold_not_found', operation: 1 })
+    await assert.rejects(tally.batch([{ op: 'increase', group, key: 'a' }, { op: 'confirmHold', group, hold: 'other' }], { once: 'new' }), { reason: 'hold_not_found', operation: 1 })
     assert.deepEqual(await tally.get(group), {})
   })
 
