@@ -283,7 +283,8 @@ prepare() { # $1: number
   # shellcheck disable=SC2016 # for the script
   printf '%s\n' '#!/bin/bash' 'to=${!#} && host=${to%%:*} && cp "${@:1:$#-1}" "/machines/${host##*.}/root${to#*:}"' >"$dir/root/usr/local/bin/scp"
   # Longer timeouts for commands and nodes, because a busy host stalls them.
-  printf '%s\n' '#!/bin/sh' 'exec /usr/bin/tally --timeout 2m "$@"' >"$dir/root/usr/local/bin/tally"
+  # shellcheck disable=SC2016 # for the script
+  printf '%s\n' '#!/bin/sh' '[ "$1" = serve ] || set -- --timeout 2m "$@"' 'exec /usr/bin/tally "$@"' >"$dir/root/usr/local/bin/tally"
   mkdir "$dir/root/etc/systemd/system/tally.service.d"
   printf '%s\n' '[Service]' Environment=TALLY_{{HEARTBEAT,ELECTION}_TIMEOUT=2s,LEADER_LEASE_TIMEOUT=1900ms,{STORAGE,REQUEST}_TIMEOUT=30s} \
     >"$dir/root/etc/systemd/system/tally.service.d/test.conf"

@@ -23,7 +23,8 @@ main() {
   for n in 1 2 3; do
     prepare "$n"
     # This test sends commands to machines that are still booting, so they need a longer timeout.
-    printf '%s\n' '#!/bin/sh' 'exec /usr/bin/tally --timeout 2m "$@"' | install /dev/stdin "$work/$n/root/usr/local/bin/tally"
+    # shellcheck disable=SC2016 # for the script
+    printf '%s\n' '#!/bin/sh' '[ "$1" = serve ] || set -- --timeout 2m "$@"' 'exec /usr/bin/tally "$@"' | install /dev/stdin "$work/$n/root/usr/local/bin/tally"
   done
   boot 1 2 3
 

@@ -146,7 +146,7 @@ test('on a phone, without other hosts', async (t) => {
     await page.locator('#localsearch-input').fill('point-in-time')
     await page.locator('a.result').first().click()
     await page.waitForURL(/\/docs\/operating\/backup\.html/)
-    await page.locator('main').getByRole('heading', { name: /point-in-time/i }).first().waitFor()
+    await page.locator('main').getByRole('heading', { name: 'Continuous backup' }).first().waitFor()
   })
 
   await t.test('the search finds questions, codes and flags', async () => {
@@ -193,7 +193,7 @@ test('on a phone, without other hosts', async (t) => {
 
   await t.test('a block wraps, and its button copies only the commands', { timeout: 120_000 }, async () => {
     await page.context().grantPermissions(['clipboard-read', 'clipboard-write'])
-    const block = page.locator('.language-console').last() // of the page Holds
+    const block = page.locator('.language-console', { hasText: 'counters/balcony' }).last() // of the page Holds
     assert.equal(await block.locator('pre').evaluate((pre) => pre.scrollWidth - pre.clientWidth), 0)
     await block.locator('button.copy').click()
     let copied = ''

@@ -34,7 +34,7 @@ const RULES = `
 - {who: [anyone], groups: ["*"], may: [read, watch]}
 - {who: [users], groups: ["*"], may: [contributors]}
 - {who: [guests, users], groups: ["*"], may: [contribute], max: 100}
-- {who: [guests, users], groups: ["*"], keys: [n, likes, imported, required], may: [increase], max: 100}`
+- {who: [guests, users], groups: ["*"], keys: [n, likes, imported, required, views, draft], may: [increase], max: 100}`
 
 describe('platforms', skipFor(missingForBrowser()), () => {
   /** @type {Cluster} */
