@@ -5,6 +5,7 @@
 //   - The requests in flight are below the cap (cap.go).
 //   - The load is below the limit (limit.go), or the limit is soft and has held the request long enough.
 //   - It is full, has lingered for more calls, or few requests of its kind are in flight.
+//   - The callers of the last reply have run, or have had wakeTimeMax to do so.
 //
 // The oldest request goes first, and the newest while calls are timing out. A request is dropped at its
 // deadline, or if it has too little time left for the delay that a busy node reports.
@@ -18,6 +19,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -25,6 +27,8 @@ const (
 	// For each EagerRequests of its kind in flight, a request waits lingerTime for more calls.
 	EagerRequests = 8
 	lingerTime    = 10 * time.Millisecond
+	// wakeTimeMax limits the wait for the callers of a reply, who need a CPU that others may keep busy.
+	wakeTimeMax = 5 * time.Millisecond
 	// bytesMax limits the calls of one request.
 	bytesMax = 256 << 10
 )
@@ -33,6 +37,8 @@ const (
 type Queue[P comparable, V any] struct {
 	cap  *Cap
 	send func(context.Context, *Request[P, V]) Result
+	// waking is closed when the callers of the last shared reply have run. It is nil before the first.
+	waking atomic.Pointer[chan struct{}]
 
 	mu          sync.Mutex
 	limit       limit
@@ -72,6 +78,7 @@ func (q *Queue[P, V]) Wait(ctx context.Context, c *Call[P, V]) (*Request[P, V], 
 	case single:
 		return r, Alone
 	case shared:
+		r.resume()
 		return r, Answered
 	default:
 		return nil, Unsent
@@ -179,6 +186,7 @@ func (q *Queue[P, V]) leave(r *Request[P, V], c *Call[P, V]) Status {
 	case single:
 		q.releaseLocked(r)
 	case shared:
+		r.resume()
 		r.abandoned++
 		if r.abandoned == len(r.Calls) {
 			r.cancel()
@@ -277,13 +285,18 @@ func (q *Queue[P, V]) sealLocked(r *Request[P, V]) {
 		r.stage = single
 		close(r.done)
 	default:
-		r.stage = shared
+		r.stage, r.allResumed = shared, make(chan struct{})
 	}
 }
 
 // collect sends a request that calls may share.
 func (q *Queue[P, V]) collect(r *Request[P, V]) {
-	runtime.Gosched() // lets the goroutines that a reply has just woken make their next calls
+	// Let the goroutines that a reply has just woken make their next calls. Gosched alone would return
+	// after about 60 of them.
+	if waking := q.waking.Load(); waking != nil {
+		<-*waking
+	}
+	runtime.Gosched()
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	q.mu.Lock()
@@ -292,8 +305,20 @@ func (q *Queue[P, V]) collect(r *Request[P, V]) {
 	q.mu.Unlock()
 	if r.stage == shared {
 		result := q.send(ctx, r)
-		close(r.done)
-		q.Finish(r, result)
+		q.wake(r)
+		q.Finish(r, result) // only now, or the first caller would find nothing in flight, and go alone
+	}
+}
+
+// wake ends the wait of a shared request's callers, and returns when they have run.
+func (q *Queue[P, V]) wake(r *Request[P, V]) {
+	waking := make(chan struct{})
+	defer close(waking)
+	q.waking.Store(&waking)
+	close(r.done)
+	select {
+	case <-r.allResumed:
+	case <-time.After(wakeTimeMax):
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"container/list"
 	"context"
 	"math/bits"
+	"sync/atomic"
 	"time"
 )
 
@@ -40,6 +41,9 @@ type Request[P comparable, V any] struct {
 	load      int // of the queue when it was sent
 	abandoned int // calls that have left since
 	cancel    context.CancelFunc
+
+	resumed    atomic.Int32  // calls of a shared request that no longer wait for it
+	allResumed chan struct{} // closed by the last of them
 }
 
 type stage int
@@ -71,5 +75,11 @@ func (r *Request[P, V]) add(c *Call[P, V]) {
 	r.AttemptTime = min(r.AttemptTime, c.AttemptTime)
 	if c.Deadline.Before(r.Deadline) {
 		r.Deadline = c.Deadline
+	}
+}
+
+func (r *Request[P, V]) resume() {
+	if int(r.resumed.Add(1)) == len(r.Calls) {
+		close(r.allResumed)
 	}
 }
