@@ -257,9 +257,15 @@ func (q *Proposer) proposeBatch(batch []*proposal) int {
 		switch {
 		case !p.take():
 			q.forget(p)
-		case q.apply(p, at):
+		case q.prepare(p, at):
 			proposed = append(proposed, p)
 		}
+	}
+	// This is the only call of raft.Apply. The library keeps p.command for its cache and for
+	// replication, so it must not change from now on. The library starts a write as soon as it wakes,
+	// so other work in this loop would split the batch into several writes.
+	for _, p := range proposed {
+		p.future = q.Raft.Apply(p.command, 0)
 	}
 	if len(proposed) > 0 {
 		q.batches <- proposedBatch{proposed, at.now}
@@ -267,9 +273,9 @@ func (q *Proposer) proposeBatch(batch []*proposal) int {
 	return len(proposed)
 }
 
-// apply passes p to Raft and reports whether it did. If not, p has either been answered or been
+// prepare reports whether p is ready for Raft. If not, p has either been answered or been
 // queued behind another attempt with the same idempotency key.
-func (q *Proposer) apply(p *proposal, at *moment) bool {
+func (q *Proposer) prepare(p *proposal, at *moment) bool {
 	if err := q.check(p, at); err != nil {
 		q.refuse(p, err)
 		return false
@@ -288,9 +294,6 @@ func (q *Proposer) apply(p *proposal, at *moment) bool {
 		q.refuse(p, err)
 		return false
 	}
-	// This is the only call of raft.Apply. The library keeps p.command for its cache and
-	// for replication, so p.command must not change from now on.
-	p.future = q.Raft.Apply(p.command, 0)
 	if p.mutation != nil {
 		q.Expiring.Add(countExpiring(p.mutation))
 	}
