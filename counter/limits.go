@@ -96,7 +96,7 @@ func isPlain(text string) bool {
 
 // isText reports whether text is UTF-8 without control characters.
 func isText(text string) bool {
-	return utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
+	return isPlain(text) || utf8.ValidString(text) && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
 // CheckUser returns an error if user is not a valid user name. The empty name is valid and means
@@ -125,7 +125,7 @@ func CheckNodeID(id string) *Error {
 // CheckIdempotencyKey returns an error if key is not a valid idempotency key. The empty string
 // is valid and means that the request has no key.
 func CheckIdempotencyKey(key string) *Error {
-	if utf8.RuneCountInString(key) > IdempotencyKeyCharactersMax || !isText(key) {
+	if len(key) > IdempotencyKeyCharactersMax && utf8.RuneCountInString(key) > IdempotencyKeyCharactersMax || !isText(key) {
 		return Errorf(InvalidRequest, "the idempotency key must be at most %d characters of UTF-8 without control characters; use a UUID", IdempotencyKeyCharactersMax)
 	}
 	return nil

@@ -107,6 +107,9 @@ func (o *Operation) Level() uint8 {
 
 // Unsendable returns the name of a field of o that a batch of the HTTP API cannot have, or "".
 func (o *Operation) Unsendable() (name string) {
+	if o.isSimple() && !o.Inherit {
+		return ""
+	}
 	o.options(false, func(p option) {
 		if p.role == internal {
 			name = p.name

@@ -22,6 +22,9 @@ const (
 	walZeroBytes = 256 << 10
 )
 
+// walZeros is never changed.
+var walZeros [walZeroBytes]byte
+
 // walLog is a write-ahead log in a directory of segment files. It needs one sync for each batch,
 // where bbolt needs two, and deletes old entries by deleting files. Indexes must be consecutive.
 //
@@ -204,7 +207,7 @@ func (l *walLog) appendBatch(entries []*raft.Log) error {
 // many small batches does. Errors are left to the writes that matter.
 func (l *walLog) zeroAhead(offset int) {
 	l.zeroed = max(offset, min(offset+walZeroBytes, l.segmentBytes))
-	_, _ = l.file.WriteAt(make([]byte, l.zeroed-offset), int64(offset))
+	_, _ = l.file.WriteAt(walZeros[:l.zeroed-offset], int64(offset))
 }
 
 func writeBatch(file *os.File, batch []byte, offset int) error {
