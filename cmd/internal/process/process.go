@@ -1,5 +1,5 @@
-// Package process provides signal handling, exiting, the limits of cgroups, and the build version for
-// all commands.
+// Package process provides signal handling, exiting, the limits of cgroups, the timer slack, and the
+// build version for all commands.
 package process
 
 import (

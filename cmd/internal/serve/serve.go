@@ -80,6 +80,7 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 
 	awaitNames(ctx, net.DefaultResolver.LookupHost, logger, config.HTTPAddr, config.RedisAddr, config.PeerAddr)
 	s.fitIntoLimits(&config, logger)
+	process.RelaxTimers()
 	pacer := startPacer()
 	defer pacer.stop()
 	n, err := server.Open(config)
