@@ -80,8 +80,21 @@ test('changes that wait share a bulk, and keep their own results', async (t) => 
   const outcomes = await all(range(600).map((i) => tally.increase(`g${i}`, 'n', { value: i, ...(i % 10 === 9 && { max: 0 }) })), 2 * TRIP_MS)
   assert.deepEqual(outcomes.map((one) => one.reason ?? one.value), range(600).map((i) => (i % 10 === 9 ? 'out_of_bounds' : i)))
   assert.ok(outcomes[9].definite && !('operation' in outcomes[9]))
-  assert.deepEqual(node.bulks().map(({ body }) => body.changes.length), [500, 600 - 500 - ALONE])
+  assert.deepEqual(node.bulks().map(({ body }) => body.changes.length), [256, 256, 600 - 512 - ALONE])
   assert.equal(node.bulks()[0].headers['Idempotency-Key'], undefined)
+})
+
+test('the callers of one bulk share their next request, and one that is slow delays nobody', async (t) => {
+  const { tally, node, all } = start(t)
+  await all(range(100).map(async (i) => {
+    await tally.increase(`g${i}`, 'n')
+    if (i < ALONE) return
+    if (i === 99) await new Promise((resolve) => setTimeout(resolve, 1000))
+    await tally.increase(`g${i}`, 'n')
+  }))
+  const [first, second] = node.bulks()
+  assert.deepEqual(node.bulks().map(({ body }) => body.changes.length), [100 - ALONE, 99 - ALONE])
+  assert.ok(second.atMs - first.atMs <= TRIP_MS + 1)
 })
 
 test('a change that is aborted as soon as it is called is not sent', async (t) => {

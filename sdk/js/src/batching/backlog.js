@@ -4,6 +4,7 @@
 // - The requests in flight are below the cap (cap.js).
 // - The load is below the limit (limit.js), or the limit is soft and has held the request long enough.
 // - It is full, has lingered for more calls, or its lane has few requests in flight (lane.js).
+// - The callers of the last bulk have run.
 //
 // Lanes take turns. In each, the oldest attempt goes first, and the newest while calls are timing out.
 // An attempt is dropped if it has too little time left for the delay that a busy node reports.
@@ -35,6 +36,10 @@ export class Backlog {
   #lanes = new Map()
   #load = 0
   #requests = 0
+  /** A bulk has been served, and the next calls of its callers have not been collected yet. */
+  #waking = false
+  /** @type {Promise<void> | undefined} */
+  #advancing
 
   /** @param {import('./cap.js').Cap} [cap] without one there is no limit either, and attempts only linger */
   constructor(cap) {
@@ -65,6 +70,19 @@ export class Backlog {
       }
       const waiter = { attempt, queuedMs: Date.now(), timeoutMs, attemptMs: timeLeftMs(attempt), start, older: undefined, newer: undefined }
       lane.add(waiter)
+      if (party !== undefined && this.#waking) this.#advanceSoon()
+      else this.#advance()
+    })
+  }
+
+  /**
+   * The callers that one response has woken make their next calls in consecutive microtasks. Without
+   * this wait, the first few of them would each get a request of their own.
+   */
+  #advanceSoon() {
+    this.#advancing ??= Promise.resolve().then(() => {
+      this.#advancing = undefined
+      this.#waking = false
       this.#advance()
     })
   }
@@ -99,6 +117,7 @@ export class Backlog {
       end: (outcome) => {
         if (outcome === 'timedOut' || attempts.some(({ scope }) => scope.aborted)) lane.preferNewest(waiters[0])
         if (this.#cap) this.#limit.record({ ...sample, outcome }, this.#load)
+        this.#waking ||= outcome === 'served' && attempts.length > 1
         this.#release(lane, calls)
       },
     }

@@ -20,8 +20,9 @@ import { timeLeftMs, timeoutHeader } from '../calls/attempt.js'
 
 // The shortest time limit of an attempt that can afford to wait for others.
 const WAIT_MIN_MS = 45
-// The limits of a bulk, and of a change in it. A character has up to three bytes.
-export const CHANGES_MAX = 500
+// With larger bulks, a few hundred callers would all wait for one response, while the program is idle.
+export const CHANGES_MAX = 256
+// The size limits of a bulk, and of a change in it. A character has up to three bytes.
 export const CHARACTERS_MAX = 256 * 1024
 const CHANGE_CHARACTERS_MAX = 8 * 1024
 // How long changes are sent alone to an endpoint without bulks.
