@@ -2,8 +2,10 @@
 // own Go client. It also compares a large state with a small one, and measures slow disks:
 //
 //	scripts/bench.sh clients --help
+//	scripts/bench.sh keys --help
 //	scripts/bench.sh large --help
 //	scripts/bench.sh disks --help
+//	scripts/bench.sh javascript --help
 //	scripts/bench.sh python --help
 //
 // Each system has three nodes on loopback, and syncs a change before it answers. This is a module of
@@ -40,6 +42,7 @@ type bench struct {
 	down     time.Duration // how long one of its nodes is stopped
 	settle   time.Duration // from the start of a disk's fault to the measurement of latencies
 
+	storedKeys  uint64 // before the first turn of "keys"
 	interpreter string // of Python
 }
 
@@ -78,7 +81,7 @@ func (b *bench) parse(arguments []string) (measure func(context.Context) error, 
 		return b.python, b.parsePython(arguments[1:])
 	}
 	command := "clients"
-	if len(arguments) > 0 && slices.Contains([]string{"clients", "client", "large"}, arguments[0]) {
+	if len(arguments) > 0 && slices.Contains([]string{"clients", "client", "javascript", "keys", "large"}, arguments[0]) {
 		command, arguments = arguments[0], arguments[1:]
 	}
 	flags := flag.NewFlagSet("scripts/bench.sh "+command, flag.ExitOnError)
@@ -88,6 +91,12 @@ func (b *bench) parse(arguments []string) (measure func(context.Context) error, 
 		measure, b.duration = b.large, 20*time.Second
 		flags.IntVar(&b.groups, "groups", b.groups, "`number` of groups in the large state")
 		flags.DurationVar(&b.down, "down", 15*time.Second, "how long a follower is down under load; 0 leaves that out")
+	case "javascript":
+		measure, b.duration = b.javascript, 3*time.Second
+	case "keys":
+		measure, b.duration = b.keys, 3*time.Second
+		listFlag(flags, "work", "only these `works`", namesOf(keyedWorks()), &b.works)
+		flags.Uint64Var(&b.storedKeys, "keys", tableEntries, "`number` of idempotency keys that each system stores before the first turn")
 	case "client":
 		measure, b.duration, b.works = b.clients, 5*time.Second, []string{coalescingWork}
 	default:
@@ -106,7 +115,7 @@ func (b *bench) parse(arguments []string) (measure func(context.Context) error, 
 	flags.IntVar(&b.rounds, "rounds", 3, "`number` of turns of each system")
 	flags.DurationVar(&b.duration, "time", b.duration, "how long a turn takes")
 	flags.StringVar(&b.old, "old", "", "also measure the nodes and the client of an older `commit`, from 0.22.0 on")
-	flags.StringVar(&b.Profiles, "profile", "", "write CPU profiles of Tally's client and nodes in one more turn into this `directory`")
+	flags.StringVar(&b.Profiles, "profile", "", "write CPU profiles of Tally's client and nodes into this `directory`")
 	_ = flags.Parse(arguments) // it exits after an error
 	if flags.NArg() > 0 || b.rounds < 1 || b.duration <= 0 || b.groups < 1 || b.down < 0 {
 		return nil, fmt.Errorf("%s takes only flags, and its numbers and times must be more than 0", command)

@@ -69,9 +69,14 @@ func setups() []setup {
 
 func workNames() (names []string) {
 	for _, s := range setups() {
-		for _, w := range s.works {
-			names = append(names, w.name)
-		}
+		names = append(names, namesOf(s.works)...)
+	}
+	return names
+}
+
+func namesOf(works []work) (names []string) {
+	for _, w := range works {
+		names = append(names, w.name)
 	}
 	return names
 }
@@ -138,7 +143,9 @@ func (b *bench) measure(ctx context.Context, s setup) (err error) {
 		}
 	}
 	for _, w := range s.works {
-		able := slices.DeleteFunc(slices.Clone(systems), func(one *subject) bool { return w.reads && one.read == nil && one.caller == nil })
+		able := slices.DeleteFunc(slices.Clone(systems), func(one *subject) bool {
+			return w.reads && (one.read == nil && one.caller == nil || one.Name == redisWithKeys) // it reads like the other Redis
+		})
 		if err := checkTotals(ctx, able, func() error { return b.compare(ctx, w, s.title, able) }); err != nil {
 			return err
 		}
@@ -156,12 +163,13 @@ func (b *bench) compare(ctx context.Context, w work, title string, systems []*su
 	}
 	var contenders []turns.Contender
 	for _, e := range rows {
-		c := turns.Contender{Name: e.label(), Reference: e.Reference && e.mode == featured.mode, Costs: new(turns.Costs)}
+		c := turns.Contender{Name: e.label(), Reference: e.Reference && (w.modes == nil || e.mode == featured.mode), Costs: new(turns.Costs)}
 		c.Turn = func(ctx context.Context) (load.Report, error) {
 			if err := e.resume(ctx); err != nil {
 				return load.Report{}, err
 			}
 			report, err := b.turn(ctx, w, e, c.Costs)
+			e.rates[w.name] = append(e.rates[w.name], report.PerSecond)
 			return report, errors.Join(err, e.rest())
 		}
 		contenders = append(contenders, c)

@@ -11,7 +11,6 @@ import (
 
 	"tally/bench/internal/rig"
 	"tally/bench/internal/turns"
-	"tally/internal/launch/load"
 )
 
 // pythonVersions also fails early if the interpreter lacks a library. Without hiredis, redis-py would be slower.
@@ -31,33 +30,24 @@ func (b *bench) parsePython(arguments []string) error {
 }
 
 // python compares AsyncClient with redis.asyncio. Both make writes that are safe to retry.
-func (b *bench) python(ctx context.Context) (err error) {
+func (b *bench) python(ctx context.Context) error {
 	versions, err := rig.Execute(ctx, b.interpreter, "-c", pythonVersions)
 	if err != nil {
 		return err
 	}
-	program, version, err := findRedis(ctx)
-	if err != nil {
-		return err
-	}
-	fmt.Printf("%s\n%s\n", versions, version)
-	tally := &subject{start: startTally}
-	redis := &subject{start: startRedisWithKeys, program: program}
-	defer func() { err = errors.Join(err, stopAll([]*subject{tally, redis})) }()
-	if err := errors.Join(tally.open(ctx, &b.Rig), redis.open(ctx, &b.Rig)); err != nil {
-		return err
-	}
-	leader, err := tally.tally.Leader(ctx)
-	if err != nil {
-		return err
-	}
-	urls := slices.Concat(tally.tally.URLs[leader:], tally.tally.URLs[:leader])
-	primary := []string{redis.Nodes[0].RedisAddr, increaseOnce.Hash()}
-	for _, tasks := range []int{64, 512} {
+	fmt.Println(versions)
+	return b.withBoth(ctx, func(urls, primary []string) error { return b.comparePython(ctx, urls, primary) })
+}
+
+func (b *bench) comparePython(ctx context.Context, urls, primary []string) error {
+	for _, tasks := range []int{1, 64, 512} {
 		contenders := []turns.Contender{
 			b.inPython("redis.asyncio", "redis", tasks, primary),
 			b.inPython("redis.asyncio with WAIT", "redis-wait", tasks, primary),
 			b.inPython("AsyncClient", "tally", tasks, urls),
+		}
+		if tasks == 1 {
+			contenders = contenders[1:] // without WAIT, a lone call takes a second
 		}
 		if err := turns.Compare(ctx, os.Stdout, fmt.Sprintf("changes by %d tasks", tasks), b.rounds, contenders); err != nil {
 			return err
@@ -72,18 +62,5 @@ func (b *bench) inPython(name, client string, tasks int, addresses []string) tur
 		b.interpreter, "-B", "bench/clients/python.py", client,
 		fmt.Sprint(tasks), fmt.Sprint(warmup.Seconds()), fmt.Sprint(b.duration.Seconds()),
 	}
-	costs := new(turns.Costs)
-	return turns.Contender{Name: name, Costs: costs, Turn: func(ctx context.Context) (load.Report, error) {
-		child, err := rig.StartChild(ctx, slices.Concat(command, addresses)...)
-		if err != nil {
-			return load.Report{}, err
-		}
-		var turn struct {
-			load.Report
-			ClientMicros float64 `json:"clientMicros"`
-		}
-		err = child.Receive(&turn)
-		costs.Add("client µs", turn.ClientMicros)
-		return turn.Report, errors.Join(err, child.Close())
-	}}
+	return inProcess(name, slices.Concat(command, addresses))
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -11,6 +12,8 @@ import (
 
 	"tally/bench/internal/rig"
 )
+
+var errNoRedis = errors.New("this benchmark needs redis-server 7.2 or newer in PATH")
 
 func findRedis(ctx context.Context) (program, version string, err error) {
 	program = "redis-server"

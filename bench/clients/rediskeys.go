@@ -31,7 +31,6 @@ func startRedisWithKeys(ctx context.Context, s *subject) error {
 	if err != nil {
 		return err
 	}
-	s.read = nil // its reads are those of the other Redis
 	return increaseOnce.Load(ctx, c).Err()
 }
 

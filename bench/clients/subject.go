@@ -41,6 +41,7 @@ type subject struct {
 	changeAll func(ctx context.Context, keys []string) error
 	batchMode mode
 	sent      ledger
+	rates     map[string][]float64 // of the turns so far, by the name of the work
 
 	rig     *rig.Rig
 	tally   *rig.Tally // nil unless it is called with its own client
@@ -87,7 +88,7 @@ func (s *subject) installed(ctx context.Context) bool {
 
 // open starts the system, and creates its counters.
 func (s *subject) open(ctx context.Context, on *rig.Rig) error {
-	s.rig = on
+	s.rig, s.rates = on, map[string][]float64{}
 	if err := s.start(ctx, s); err != nil || s.change == nil {
 		return err
 	}
