@@ -105,9 +105,8 @@ const keyBuckets = 4096
 func bucketOf(key digest) int { return int(binary.BigEndian.Uint16(key[:])) % keyBuckets }
 
 func newIdempotency(limits idempotencyLimits) *idempotency {
-	entries := sorted.Map{Options: sorted.Options{Hashed: true, Roomy: true}}
-	spent := sorted.Map{Options: sorted.Options{Hashed: true}}
-	return &idempotency{limits: limits, timed: entries, untimed: entries, spent: spent, keyTimes: make(map[digest]int64)}
+	empty := sorted.Map{Options: sorted.Options{Hashed: true}}
+	return &idempotency{limits: limits, timed: empty, untimed: empty, spent: empty, keyTimes: make(map[digest]int64)}
 }
 
 // entriesOf returns the map for one kind of key.

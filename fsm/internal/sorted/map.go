@@ -21,8 +21,6 @@ const chunkPagesMax = 128
 type Options struct {
 	// Hashed enables Map.Hash.
 	Hashed bool
-	// Roomy lets pages grow in large steps, which takes more memory and less time.
-	Roomy bool
 	// Weigh returns the weight of a value, for Map.Above and Map.Heaviest.
 	Weigh func(value []byte) int64
 }
@@ -249,7 +247,7 @@ func (m *Map) own(c int) []page {
 // edit replaces bytes of a page by m.buffer. removed is the weight of the value that this removes.
 func (m *Map) edit(c, p, from, to int, change totals, removed int64) {
 	page := &m.chunks[c].pages[p]
-	page.replace(from, to, m.buffer, m.generation, m.Roomy)
+	page.replace(from, to, m.buffer, m.generation)
 	change.bytes = int64(len(m.buffer) - (to - from))
 	page.add(change)
 	m.chunks[c].add(change)

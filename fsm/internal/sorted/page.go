@@ -152,7 +152,7 @@ func (p *page) find(key []byte) place {
 
 // replace replaces data[from:to] by with. It keeps the spare capacity small, because most of the
 // memory of a large state is in pages.
-func (p *page) replace(from, to int, with []byte, generation uint64, roomy bool) {
+func (p *page) replace(from, to int, with []byte, generation uint64) {
 	if from == 0 {
 		defer p.setHead()
 	}
@@ -161,11 +161,7 @@ func (p *page) replace(from, to int, with []byte, generation uint64, roomy bool)
 		p.data = slices.Replace(p.data, from, to, with...)
 		return
 	}
-	spare := size / 8
-	if roomy {
-		spare = size / 2
-	}
-	data := slices.Grow([]byte(nil), size+spare)
+	data := slices.Grow([]byte(nil), size+size/8)
 	p.data, p.generation = append(append(append(data, p.data[:from]...), with...), p.data[to:]...), generation
 }
 
