@@ -7,8 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// timerSlack is how late the kernel may end a sleep. Its default is 50 µs.
-const timerSlack = time.Millisecond
+// timerSlack is how late the kernel may end a sleep. Its default is 50 µs. Go's scheduler also sleeps
+// before an idle CPU takes over a goroutine, so the slack must stay well below the millisecond that
+// admission takes for a shortage of CPU (slowPoll).
+const timerSlack = 400 * time.Microsecond
 
 // RelaxTimers makes Go's runtime wake less often. Its monitor thread sleeps for only 20 µs at a time
 // during each burst of work, and a busy node spends much of its CPU time on those wake-ups. Threads

@@ -21,7 +21,7 @@ func TestRelaxTimersReachesOldAndNewThreads(t *testing.T) {
 				runtime.LockOSThread()
 				locked.Done()
 				<-relaxed
-				if slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0); err != nil || time.Duration(slack) != time.Millisecond {
+				if slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0); err != nil || time.Duration(slack) != timerSlack {
 					t.Errorf("a thread has the slack %v, %v", time.Duration(slack), err)
 				}
 			})
