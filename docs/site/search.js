@@ -36,7 +36,7 @@ export function search(index) {
       },
       searchOptions: {
         tokenize: termsOfQuery,
-        boost: { page: 4, topic: 3, title: 4, text: 2, titles: 1 },
+        boost: { page: 8, topic: 16, title: 4, text: 2, titles: 1 },
         prefix: (/** @type {string} */ term) => !term.startsWith('§'),
         fuzzy: (/** @type {string} */ term) => !term.startsWith('§') && 0.2,
         boostTerm: (/** @type {string} */ term) => term.includes('-') ? 10 : 1, // "compare-and-set" says more than "set"
@@ -96,13 +96,13 @@ function processTerm(term) {
 }
 
 /**
- * Ranks definitions first, then guides, then the reference, and finally long listings and the pages
- * for maintainers.
+ * Ranks definitions first, then guides, then the reference, and finally long listings, the examples
+ * and the pages for maintainers.
  *
  * @param {string} id @param {string} term
  */
 function boostDocument(id, term) {
   if (term.startsWith('§')) return 100
-  if (/internals|decisions|ARCHITECTURE|CHANGELOG|CONTRIBUTING|OLD-VERSIONS|^\/bench\/|tally-yaml|^\/docs\/#/.test(id)) return 0.3
-  return /\/(reference|http)\//.test(id) ? 0.4 : 1
+  if (/internals|decisions|ARCHITECTURE|CHANGELOG|CONTRIBUTING|OLD-VERSIONS|^\/(bench|examples)\/|\/http\/|-yaml|^\/docs\/#/.test(id)) return 0.3
+  return id.includes('/reference/') ? 0.4 : 1
 }
