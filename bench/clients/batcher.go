@@ -33,7 +33,7 @@ func (b batcher) change(ctx context.Context, key string) error {
 // run sends batches until b is closed.
 func (b batcher) run(ctx context.Context, send func(ctx context.Context, keys []string) error) {
 	for first := range b {
-		runtime.Gosched() // lets the callers of the last batch join this one, as in Tally's client
+		runtime.Gosched() // lets the callers of the last batch join this one
 		calls, keys := []batchedCall{first}, []string{first.key}
 		for len(b) > 0 {
 			call := <-b

@@ -48,15 +48,16 @@ func (b *bench) keys(ctx context.Context) (err error) {
 		if s.tally != nil {
 			go keepBusy(running, s.tally.URLs)
 		}
+		fmt.Printf("%s: storing %d idempotency keys\n", s.Name, b.storedKeys)
 		if err := s.storeKeys(ctx, b.storedKeys); err != nil {
 			return fmt.Errorf("%s: %w", s.Name, err)
 		}
 	}
 
 	summary := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprint(summary, "\nratio of Tally's rate to")
+	fmt.Fprint(summary, "  work")
 	for _, s := range systems[1:] {
-		fmt.Fprint(summary, "\t", s.Name)
+		fmt.Fprint(summary, "\tratio to ", s.Name)
 	}
 	for _, w := range keyedWorks() {
 		if b.works != nil && !slices.Contains(b.works, w.name) {
@@ -70,6 +71,7 @@ func (b *bench) keys(ctx context.Context) (err error) {
 			fmt.Fprintf(summary, "\t%.2f", turns.Median(turns.Ratios(systems[0].rates[w.name], s.rates[w.name])))
 		}
 	}
+	fmt.Println("\nTally's rates")
 	fmt.Fprintln(summary)
 	return summary.Flush()
 }
