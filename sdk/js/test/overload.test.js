@@ -98,13 +98,14 @@ simulate('a call that was never sent fails definitely, with the code of a timeou
 })
 
 simulateInTierAll('a burst succeeds if the cluster can answer it in time, and a hurried call overtakes it', async (cluster) => {
-  cluster.capacity = 300
+  cluster.capacity = 500
   const tally = cluster.connect()
-  for (const _ of range(3000)) void cluster.record(tally.increase('g', 'n'))
-  await cluster.pass(6000)
+  for (const _ of range(4000)) void cluster.record(tally.increase('g', 'n'))
+  await cluster.pass(4000)
   void cluster.record(tally.increase('g', 'n', { timeout: 3000 }))
-  await cluster.pass(9000)
-  assert.deepEqual([cluster.errors(), cluster.applied.size], [[], 3001])
+  await cluster.pass(11_000)
+  assert.deepEqual([cluster.errors(), cluster.applied.size], [[], 4001])
+  assert.equal(cluster.outcomes.at(-1)?.begunMs, 0, 'the hurried call ended last')
 })
 
 for (const callers of [64, 1200]) {

@@ -97,6 +97,15 @@ test('the callers of one bulk share their next request, and one that is slow del
   assert.ok(second.atMs - first.atMs <= TRIP_MS + 1)
 })
 
+test('callers that began alone join the bulks of the others', async (t) => {
+  const { tally, node, all } = start(t)
+  await all(range(300).map(async (i) => {
+    for (const _ of range(10)) await tally.increase(`g${i}`, 'n')
+  }))
+  const alone = node.requests.length - node.bulks().length
+  assert.ok(alone <= 2 * ALONE, `${alone} changes were sent alone`)
+})
+
 test('a change that is aborted as soon as it is called is not sent', async (t) => {
   const { node, all, add } = start(t)
   const control = new AbortController()

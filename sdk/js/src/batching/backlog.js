@@ -3,7 +3,7 @@
 //
 // - The requests in flight are below the cap (cap.js).
 // - The load is below the limit (limit.js), or the limit is soft and has held the request long enough.
-// - It is full, has lingered for more calls, or its lane has few requests in flight (lane.js).
+// - It is full, has lingered for more calls, or its lane has little in flight (lane.js).
 // - The callers of the last bulk have run.
 //
 // Lanes take turns. In each, the oldest attempt goes first, and the newest while calls are timing out.
@@ -118,18 +118,18 @@ export class Backlog {
         if (outcome === 'timedOut' || attempts.some(({ scope }) => scope.aborted)) lane.preferNewest(waiters[0])
         if (this.#cap) this.#limit.record({ ...sample, outcome }, this.#load)
         this.#waking ||= outcome === 'served' && attempts.length > 1
-        this.#release(lane, calls)
+        this.#release(lane, calls, attempts.length)
       },
     }
     for (const { start } of waiters) start(turn)
   }
 
-  /** @type {(lane: Lane, calls: number) => void} */
-  #release(lane, calls) {
+  /** @type {(lane: Lane, calls: number, attempts: number) => void} */
+  #release(lane, calls, attempts) {
     this.#load -= calls
     this.#requests--
     this.#cap?.end(() => this.#advance())
-    lane.ended()
+    lane.ended(attempts)
     this.#advance()
   }
 }

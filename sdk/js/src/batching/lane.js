@@ -20,6 +20,10 @@ import { CHANGES_MAX, CHARACTERS_MAX } from './sharing.js'
 const EAGER_REQUESTS = 4
 // It lingers this long for each request in flight, so a slower node gets fewer and larger ones.
 const LINGER_MS = 1
+// With fewer requests in flight, one lingers for up to SMALL_LINGER_MS if it has less than this part of
+// their calls. Otherwise a few callers would keep requests of their own beside the bulks of all others.
+const SMALL_PART = 1 / 16
+const SMALL_LINGER_MS = 10
 
 /** Waiting attempts that have similar timeouts. If the lane is shared, they can be in one request. */
 export class Lane {
@@ -27,6 +31,7 @@ export class Lane {
   #waiting = new Deque()
   #newestUntilMs = 0
   #requests = 0
+  #attempts = 0
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #lingering
   /** @type {ReturnType<typeof setTimeout> | undefined} */
@@ -77,16 +82,23 @@ export class Lane {
    */
   take(limit, load) {
     const count = this.#shared ? Math.min(limit.calls / 2, CHANGES_MAX) : 1
-    if (this.#lingering && this.#waiting.size < count) return []
+    if (this.#lingering && this.#waiting.size < Math.min(count, this.#wanted)) return []
     if (load >= limit.calls && this.#hold(limit)) return []
     const taken = this.#fill(count, limit)
-    if (taken.length > 0) this.#began()
+    if (taken.length > 0) this.#began(taken.length)
     return taken
   }
 
-  ended() {
+  /** @param {number} attempts of the request */
+  ended(attempts) {
     this.#requests--
-    if (this.#requests < EAGER_REQUESTS) this.#stopLingering()
+    this.#attempts -= attempts
+    if (this.#wanted <= 1) this.#stopLingering()
+  }
+
+  /** How many attempts a request needs to go without lingering. */
+  get #wanted() {
+    return this.#requests >= EAGER_REQUESTS ? Infinity : this.#attempts * SMALL_PART
   }
 
   /**
@@ -133,14 +145,16 @@ export class Lane {
     this.#holding = undefined
   }
 
-  #began() {
+  /** @param {number} attempts of the request */
+  #began(attempts) {
     this.#requests++
+    this.#attempts += attempts
     this.#stopLingering()
-    if (!this.#shared || this.#requests < EAGER_REQUESTS) return
+    if (!this.#shared || this.#wanted <= 1) return
     this.#lingering = setTimeout(() => {
       this.#stopLingering()
       this.#wake()
-    }, this.#requests * LINGER_MS)
+    }, this.#requests >= EAGER_REQUESTS ? this.#requests * LINGER_MS : SMALL_LINGER_MS)
   }
 
   #stopLingering() {
