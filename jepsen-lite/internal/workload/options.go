@@ -191,12 +191,14 @@ func heldChange(random *rand.Rand, group string) history.Part {
 		return history.Part{Kind: history.Confirm, Group: group, Hold: part.Hold, Counters: []history.Counter{{Key: "seats", Value: int64(random.IntN(3))}}}
 	case 2, 3:
 		return history.Part{Kind: history.Release, Group: group, Hold: part.Hold}
-	case 4:
+	case 4: // a set is refused while its counter is held, and "rows" never is
+		part.Counters[0].Key = []string{"seats", "rows"}[random.IntN(2)]
 		return history.Part{Kind: history.Set, Group: group, Counters: part.Counters[:1]}
 	case 5:
 		return history.Part{Kind: history.Increase, Group: group, Counters: part.Counters[:1], TTL: ttl(random)}
-	case 6:
-		return history.Part{Kind: history.Delete, Group: group, Keys: []string{"seats"}}
+	case 6: // a delete is refused if it leaves out a held counter
+		keys := [][]string{{"seats"}, {"seats", "orders", "viewers"}}[random.IntN(2)]
+		return history.Part{Kind: history.Delete, Group: group, Keys: keys}
 	case 7, 8, 9, 10:
 		part.Kind, part.Counters = history.Increase, []history.Counter{{Key: "viewers", Value: 1}}
 	case 11, 12, 13:
