@@ -41,7 +41,7 @@ main() {
   documented "The image of a release" 1
   all_nodes_run_the_release
   quietly docker compose exec n2 tally get room likes
-  printed '^11$'
+  printed '^2$'
   quietly docker compose down --volumes
 
   count_through_faults

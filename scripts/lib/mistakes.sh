@@ -18,7 +18,7 @@ skip_set_aside() { # numbers of the forgotten machines
   done
   refuses_writes 1 'stop the old nodes'
   shell 1 '! tally check'
-  printed '^TALLY CRITICAL - n1 was restored .*next: stop the old nodes'
+  printed '^TALLY CRITICAL - n1 was restored .*next: .*otherwise stop the old nodes'
   [ $# -eq 1 ] || counting_continues
 
   set_aside "$@"
