@@ -38,8 +38,7 @@ export class Backlog {
   #requests = 0
   /** A bulk has been served, and the next calls of its callers have not been collected yet. */
   #waking = false
-  /** @type {Promise<void> | undefined} */
-  #advancing
+  #advancing = false
 
   /** @param {import('./cap.js').Cap} [cap] without one there is no limit either, and attempts only linger */
   constructor(cap) {
@@ -80,8 +79,10 @@ export class Backlog {
    * this wait, the first few of them would each get a request of their own.
    */
   #advanceSoon() {
-    this.#advancing ??= Promise.resolve().then(() => {
-      this.#advancing = undefined
+    if (this.#advancing) return
+    this.#advancing = true
+    void Promise.resolve().then(() => {
+      this.#advancing = false
       this.#waking = false
       this.#advance()
     })
