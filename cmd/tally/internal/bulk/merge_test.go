@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 type poll struct {
 	t       *testing.T
 	group   string
+	mu      sync.Mutex        // a merge sends several requests at once
 	plain   int64             // of yes
 	votes   map[string]string // by user
 	touched map[string]bool   // users who have voted in the cluster
@@ -31,8 +33,10 @@ type poll struct {
 
 const voters = 120
 
-// Batch lets visitors act before each request of the merge, and loses some requests and responses.
-func (p *poll) Batch(ctx context.Context, operations []counter.Operation, _ ...client.CallOption) (counter.Result, error) {
+// visit lets a visitor vote and another one increase yes. It returns the fate of the next request.
+func (p *poll) visit() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	user, key := fmt.Sprint("u", p.random.IntN(voters)), []string{"yes", "no"}[p.random.IntN(2)]
 	p.change(counter.Operation{Kind: counter.Contribute, Contributor: user, Counters: []counter.Counter{{Key: key, Value: 1}}, Exclusive: []string{"yes", "no"}})
 	p.change(counter.Operation{Kind: counter.Increase, Counters: []counter.Counter{{Key: "yes", Value: 1}}})
@@ -40,7 +44,12 @@ func (p *poll) Batch(ctx context.Context, operations []counter.Operation, _ ...c
 	p.plain++
 
 	p.calls++
-	fate := p.random.IntN(2 + p.calls*p.calls/8) // losses become rare, so that a run ends
+	return p.random.IntN(2 + p.calls*p.calls/8) // losses become rare, so that a run ends
+}
+
+// Batch lets visitors act before each request of the merge, and loses some requests and responses.
+func (p *poll) Batch(ctx context.Context, operations []counter.Operation, _ ...client.CallOption) (counter.Result, error) {
+	fate := p.visit()
 	if fate == 0 {
 		return counter.Result{}, counter.OutcomeUnknown
 	}
