@@ -422,8 +422,8 @@ func TestWatchersMissNothing(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 				all := scenario(t, c, seed, func(random *rand.Rand) {
-					for range need.ByTier(3, 12) {
-						injectFault(c, random)
+					for _, i := range random.Perm(need.ByTier(6, 12)) {
+						injectFault(c, random, i)
 					}
 				})
 				if all.resetCount > 0 {
@@ -477,8 +477,8 @@ func TestWatchersAreResetAfterGaps(t *testing.T) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			clustertest.Run(t, clustertest.Options{Configure: small}, func(t *testing.T, c *clustertest.Cluster) {
 				all := scenario(t, c, seed, func(random *rand.Rand) {
-					for range 12 {
-						injectFault(c, random)
+					for _, i := range random.Perm(12) {
+						injectFault(c, random, i)
 					}
 				})
 				if all.resetCount == 0 {
@@ -489,11 +489,12 @@ func TestWatchersAreResetAfterGaps(t *testing.T) {
 	}
 }
 
-// injectFault injects a random fault and waits until the cluster has recovered.
-func injectFault(c *clustertest.Cluster, random *rand.Rand) {
+// injectFault injects a fault and waits until the cluster has recovered. Its number chooses the
+// kind, so that every schedule has a crash, which breaks streams.
+func injectFault(c *clustertest.Cluster, random *rand.Rand, number int) {
 	nodes := c.Nodes()
 	victim := nodes[random.IntN(len(nodes))]
-	switch random.IntN(3) {
+	switch number % 3 {
 	case 0:
 		c.WaitLeader().TransferLeadership("")
 	case 1:
