@@ -112,14 +112,25 @@ func (f *fault) awaitEnd(n *clustertest.Node, want error) error {
 	return nil
 }
 
-// leader waits until there is a leader.
+// leader waits until there is a leader. It also waits for a third member that is still joining,
+// because one of two voters cannot replace the other.
 func (f *fault) leader() (*clustertest.Node, error) {
 	var leader *clustertest.Node
 	err := f.await("a leader", func() bool {
 		leader = f.world.leader()
-		return leader != nil
+		return leader != nil && countVoters(leader) >= min(3, len(f.world.nodes()))
 	})
 	return leader, err
+}
+
+// countVoters returns the number of voters that a node knows.
+func countVoters(n *clustertest.Node) (count int) {
+	for _, member := range n.Status().Members {
+		if member.Voter {
+			count++
+		}
+	}
+	return count
 }
 
 // proveNewLeader waits until the others follow a new leader.
