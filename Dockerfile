@@ -1,7 +1,7 @@
 # Builds Tally's image from this checkout. docs/operating/install.md explains how to run it.
 # Releases get their image from deploy/packages/image.go instead, and a test keeps the two equal.
 
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-s -w" -o /tally ./cmd/tally

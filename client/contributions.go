@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json/v2"
 	"fmt"
 	"iter"
 	"maps"
@@ -9,8 +10,6 @@ import (
 	"net/url"
 	"slices"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"tally/counter"
 )

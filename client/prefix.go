@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"iter"
@@ -11,8 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/go-json-experiment/json"
 
 	"tally/counter"
 )

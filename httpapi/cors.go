@@ -60,8 +60,8 @@ func (c *cors) allowed(origin string) bool {
 	if c.any || c.exact[origin] || c.anyPort[origin] {
 		return true
 	}
-	colon := strings.LastIndexByte(origin, ':')
-	return colon > 0 && decode.IsDigits(origin[colon+1:]) && c.anyPort[origin[:colon]]
+	site, port, found := strings.CutLast(origin, ":")
+	return found && decode.IsDigits(port) && c.anyPort[site]
 }
 
 // ofMember reports whether origin belongs to a cluster member. A page served by a member, such as

@@ -89,7 +89,7 @@ func (s *streams) open(t *testing.T, target string, headers ...string) *stream {
 	}
 	lines := bufio.NewScanner(response.Body)
 	lines.Buffer(nil, 16<<20)
-	// Since Go 1.27, Body.Close can read on for 50 ms to reuse the connection, even after cancel.
+	// Body.Close can read on for 50 ms to reuse the connection, even after cancel.
 	return &stream{t: t, header: response.Header, lines: lines, close: cancel}
 }
 

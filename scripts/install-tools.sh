@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the tools that the checks of scripts/test.sh need and this machine lacks. It needs root on
-# Debian, Node.js 20 or newer, and micromamba for the programs of conda-forge. Those go to
+# Debian, Node.js 26 or newer, and micromamba for the programs of conda-forge. Those go to
 # ~/.cache/tally/tools.
 #
 #   scripts/install-tools.sh         all tools except the large ones that only the tier long uses

@@ -13,7 +13,7 @@ case $* in
   "" | serve) ;;
   *) echo "usage: scripts/site.sh [serve]" >&2; exit 64 ;;
 esac
-command -v npm >/dev/null || { echo "npm is missing: install Node.js 20.19 or newer" >&2; exit 1; }
+command -v npm >/dev/null || { echo "npm is missing: install Node.js 26 or newer" >&2; exit 1; }
 
 npm_packages docs/site
 tally=${TEST_TALLY:-bin/tally} # the site has its help pages

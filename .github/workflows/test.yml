@@ -20,7 +20,7 @@ jobs:
           go-version: stable
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - run: scripts/test.sh
       - run: scripts/test.sh js_unit
       - run: go test ./bench/... ./examples/... ./jepsen-lite/... ./internal/testkit/... ./httpapi/internal/tallyjs/...
@@ -37,7 +37,7 @@ jobs:
           go-version: stable
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
       - run: xargs scripts/install-tools.sh <<<"$CHECKS"
       - run: xargs scripts/test.sh <<<"$CHECKS"

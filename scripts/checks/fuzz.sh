@@ -2,20 +2,11 @@
 
 export TEST_TIER=all
 
-# fuzz runs one target. Before Go 1.27 the end of its time can be reported as a failure without a
-# failing input (golang/go#75804). Only then is it run again. On a busy machine that happens often.
 fuzz() { # $1: target, $2: folder
   local output
-  for _ in {1..10}; do
-    output=$(cd "$2" && GODEBUG=fuzzseed=$(first_seed) "$program" -test.run '^$' -test.fuzz "^$1\$" \
-      -test.fuzztime "${fuzz_time:-1s}" -test.parallel 1 -test.fuzzcachedir "$TEST_WORK/inputs/$2" 2>&1) &&
-      { echo "$1: $(grep '^fuzz: ' <<<"$output" | tail -n 1)"; return; }
-    case $output in
-      *"Failing input"*) break ;;
-      *"    context deadline exceeded"*) ;;
-      *) break ;;
-    esac
-  done
+  output=$(cd "$2" && GODEBUG=fuzzseed=$(first_seed) "$program" -test.run '^$' -test.fuzz "^$1\$" \
+    -test.fuzztime "${fuzz_time:-1s}" -test.parallel 1 -test.fuzzcachedir "$TEST_WORK/inputs/$2" 2>&1) &&
+    { echo "$1: $(grep '^fuzz: ' <<<"$output" | tail -n 1)"; return; }
   echo "in $2: $output"
   return 1
 }

@@ -1,6 +1,6 @@
 # golangci-lint finds nothing in Go code.
 
-linter=github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+linter=github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
 packages=$(tagged_packages)
 
 for module in . $(other_modules); do go -C "$module" run "$linter" run ./...; done

@@ -11,9 +11,6 @@ without_race+="|TestRefusedBatchesKeepNoMemory|TestMemoryOfAUser"
 environment="env CGO_ENABLED=0 GORACE=atexit_sleep_ms=0"
 packages=$(concurrent_packages)
 
-# With Go 1.26, the race detector itself crashes when timers in virtual time fire on two threads at
-# once: https://go.dev/issue/78156
-use_newest_go
 # shellcheck disable=SC2086 # packages are words
 CGO_ENABLED=1 go test -vet=off -race -count 1 -exec "$environment" -p 3 -timeout 30m -skip "^($without_race)\$" $packages
 

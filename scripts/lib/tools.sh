@@ -17,7 +17,7 @@ have() { # $1: tool
     linux) [ "$(uname)" = Linux ] ;;
     root) [ "$(id -u)" = 0 ] ;;
     git-history) [ "$(git rev-parse --is-shallow-repository)" = false ] && git cat-file -e 5a8013ed6cc364a3bd65ef419e235a2aa42d12dd ;;
-    node) node -e 'process.exit(process.versions.node.split(".")[0] >= 20 ? 0 : 1)' ;;
+    node) node -e 'process.exit(process.versions.node.split(".")[0] >= 26 ? 0 : 1)' ;;
     nginx-stream) [ -e /usr/lib/nginx/modules/ngx_stream_module.so ] ;;
     postgresql) command -v pg_virtualenv && compgen -G '/usr/lib/postgresql/*/bin/initdb' ;;
     predis) php -r 'exit(stream_resolve_include_path("Predis/Autoloader.php") ? 0 : 1);' ;;
@@ -35,7 +35,7 @@ have() { # $1: tool
 # debian_packages prints the packages of Debian that provide a tool, if any do.
 debian_packages() { # $1: tool
   case $1 in
-    caddy | chromium | curl | git | haproxy | mount | nginx | npm | openssl | postgresql) echo "$1" ;;
+    caddy | chromium | curl | git | haproxy | mount | nginx | openssl | postgresql) echo "$1" ;;
     python3 | restic | rpm | shellcheck | skopeo | sqlite3 | strace) echo "$1" ;;
     amtool) echo prometheus-alertmanager ;;
     debian-system) echo debootstrap ;;
@@ -50,7 +50,6 @@ debian_packages() { # $1: tool
     fsfreeze) echo util-linux ;;
     nft) echo nftables ;;
     nginx-stream) echo nginx libnginx-mod-stream ;;
-    node) echo nodejs ;;
     pgrep) echo procps ;;
     podman) echo podman runc netavark aardvark-dns iptables ;;
     predis) echo php-cli php-predis ;;
@@ -79,7 +78,7 @@ conda_package() { # $1: tool
     kube-apiserver | kube-controller-manager) echo "$1" kubernetes-server=1.34 ;;
     kubectl) echo kubectl kubernetes-client=1.34 ;;
     mypy) echo mypy mypy=2.3 ;;
-    newest-node) echo node:newest-node nodejs=26 ;;
+    node | npm) echo "$1" nodejs=26 ;;
     newest-python) echo python3:newest-python python=3.14 urllib3=2 django=6.0 flit-core pip httpretty pyopenssl=26 eventlet gevent ;;
     oldest-asyncio-python) echo python3:oldest-asyncio-python python=3.10 urllib3=1.26 aiohttp=3.10 ;;
     oldest-python) echo python3:oldest-python python=3.10 urllib3=1.26 httpretty pyopenssl=26 eventlet gevent ;;

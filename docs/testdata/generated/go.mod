@@ -1,6 +1,6 @@
 module generated
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen
@@ -8,8 +8,8 @@ tool (
 )
 
 require (
-	github.com/oapi-codegen/runtime v1.9.1
-	go.yaml.in/yaml/v3 v3.0.5
+	github.com/oapi-codegen/runtime v1.11.1
+	go.yaml.in/yaml/v3 v3.0.6
 )
 
 require (

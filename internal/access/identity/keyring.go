@@ -1,13 +1,13 @@
 package identity
 
 import (
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"iter"
 	"slices"
 	"strings"
 
-	jsonv2 "github.com/go-json-experiment/json"
 	"github.com/golang-jwt/jwt/v5"
 
 	"tally/counter"
@@ -47,8 +47,8 @@ func (k *keyring) parse(token string, claims jwt.Claims) (err error) {
 	return err
 }
 
-// decodeClaims decodes strictly. It wraps the error, because from Go 1.27 on, encoding/json would
-// replace a bare SemanticError, which wrongType needs.
+// decodeClaims decodes strictly. It wraps the error, because encoding/json would replace a bare
+// SemanticError, which wrongType needs.
 func decodeClaims(data []byte, claims any) error {
 	if err := jsonv2.Unmarshal(data, claims); err != nil {
 		return fmt.Errorf("claims: %w", err)

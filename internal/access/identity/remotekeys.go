@@ -3,6 +3,7 @@ package identity
 import (
 	"context"
 	"crypto"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -14,8 +15,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	jsonv2 "github.com/go-json-experiment/json"
 )
 
 // When the keys of a provider are fetched.

@@ -7,9 +7,8 @@
 package opjson
 
 import (
+	"encoding/json/jsontext"
 	"strconv"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Comma appends a comma unless an object or an array has just begun.

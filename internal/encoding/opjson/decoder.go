@@ -3,12 +3,11 @@ package opjson
 import (
 	"bytes"
 	"cmp"
+	"encoding/json/jsontext"
 	"errors"
 	"io"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"tally/counter"
 	"tally/internal/encoding/hint"

@@ -87,8 +87,8 @@ func startNodeJS(dir, logPath string) (*nodeJS, error) {
 		return nil, err
 	}
 	defer func() { _ = log.Close() }() // the child has its own descriptor
-	// Node.js 20 has WebSocket only with this flag. The driver exits at the end of its input.
-	cmd := exec.Command("node", "--experimental-websocket", script, filepath.Join(dir, jsEntry))
+	// The driver exits at the end of its input.
+	cmd := exec.Command("node", script, filepath.Join(dir, jsEntry))
 	cmd.Stderr, cmd.SysProcAttr = log, &syscall.SysProcAttr{Setpgid: true}
 	n := &nodeJS{cmd: cmd, ended: make(chan struct{}), calls: map[int]*call{}}
 	if n.input, err = cmd.StdinPipe(); err != nil {

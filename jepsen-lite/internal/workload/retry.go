@@ -2,10 +2,10 @@ package workload
 
 import (
 	"context"
-	"encoding/hex"
 	"fmt"
 	"math/rand/v2"
 	"time"
+	"uuid"
 
 	"tally/jepsen-lite/history"
 )
@@ -46,7 +46,7 @@ func (w *retry) shareKey(ctx context.Context, c *client, op history.Op) {
 
 // uuidv7 returns a UUID of version 7 (RFC 9562, section 5.7).
 func uuidv7(now time.Time, random *rand.Rand) string {
-	var id [16]byte
+	var id uuid.UUID
 	ms := uint64(now.UnixMilli())
 	for i := range 6 {
 		id[i] = byte(ms >> (8 * (5 - i)))
@@ -56,6 +56,5 @@ func uuidv7(now time.Time, random *rand.Rand) string {
 	}
 	id[6] = 7<<4 | id[6]&0x0f
 	id[8] = 2<<6 | id[8]&0x3f
-	text := hex.EncodeToString(id[:])
-	return text[:8] + "-" + text[8:12] + "-" + text[12:16] + "-" + text[16:20] + "-" + text[20:]
+	return id.String()
 }

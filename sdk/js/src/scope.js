@@ -35,8 +35,6 @@ export class Scope {
       if (!signal) continue
       if (signal.aborted) this.abort(signal.reason)
       const abort = () => this.abort(signal.reason)
-      // The `signal` option of addEventListener cannot remove this listener: in Node.js 20, the
-      // option stops working after a garbage collection.
       signal.addEventListener('abort', abort)
       this.#removals.push(() => signal.removeEventListener('abort', abort))
     }

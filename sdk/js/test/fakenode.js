@@ -39,7 +39,7 @@ export class FakeNode {
       if (answer) answer(received, response)
       else problem('internal', { status: 500, detail: 'the script is over' })(received, response)
     })
-    // It has no sockets, like a node of 0.11.0. Node.js has a WebSocket from version 22 on.
+    // It has no sockets, like a node of 0.11.0.
     this.#server.on('upgrade', (_, connection) => connection.on('error', () => {}).end('HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n'))
   }
 

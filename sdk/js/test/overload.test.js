@@ -288,7 +288,6 @@ simulate('pages wait for the Retry-After of an overloaded node, and do not retur
 })
 
 simulate('a custom fetch has few requests open, each in the async context of its call', async (cluster, t) => {
-  if (!Reflect.has(process, 'getBuiltinModule')) return t.skip('needs Node.js 20.16')
   const context = new AsyncLocalStorage()
   t.after(() => context.disable())
   let strangers = 0

@@ -2,14 +2,13 @@ package bulk
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"tally/counter"
 	"tally/internal/encoding/hint"

@@ -55,10 +55,7 @@ for (const [name, value] of Object.entries(sdk)) listValue(`export ${name}`, val
 listValue('connect()', sdk.connect('http://127.0.0.1')) // it sends nothing before the first call
 for (const name of Object.keys(new sdk.TallyError('internal', ''))) console.log(`new TallyError().${name}`)
 
-// Node.js 20 cannot require a module, so the file gets a require that returns the imported one.
-const module = {}
-new Function('module', 'require', read('src/require.cjs'))(module, () => sdk)
-for (const name of Object.keys(module.exports)) console.log(`require().${name}`)
+for (const name of Object.keys((await load('src/require.cjs')).default)) console.log(`require().${name}`)
 
 const globals = Object.keys(globalThis)
 await load('src/script.js')
