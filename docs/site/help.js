@@ -2,7 +2,7 @@
 
 import { execFileSync } from 'node:child_process'
 
-const FLAG = /^ +((?:-\w, )?--[\w-]+(?: \S+)?) {2,}(.*)$/gm
+const FLAG = /^ +((?:-\w, )?--[\w-]+(?: \S+)?)(?:\[=true\|false\])? {2,}(.*)$/gm
 const WRAPPED = /\n {7,}/g // a flag itself is indented by at most six spaces
 const COMMAND = /^ {2}([a-z-]+) +[A-Z]/gm
 

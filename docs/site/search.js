@@ -36,7 +36,7 @@ export function search(index) {
       },
       searchOptions: {
         tokenize: termsOfQuery,
-        boost: { page: 8, topic: 16, title: 4, text: 2, titles: 1 },
+        boost: { page: 16, topic: 32, title: 4, text: 2, titles: 1 },
         prefix: (/** @type {string} */ term) => !term.startsWith('§'),
         fuzzy: (/** @type {string} */ term) => !term.startsWith('§') && 0.2,
         boostTerm: (/** @type {string} */ term) => term.includes('-') ? 10 : 1, // "compare-and-set" says more than "set"

@@ -58,7 +58,7 @@ test('the HTTP reference has every operation', () => {
 
 test('the page of the command line has the help', () => {
   const page = built('docs/reference/cli.html')
-  for (const text of ['id="tally-rankings-declare"', '>-e, --endpoints nodes<', '>--cursor-file file<']) assert.ok(page.includes(text), text)
+  for (const text of ['id="tally-rankings-declare"', '>-e, --endpoints nodes<', '>--cursor-file file<', '>--clamp<']) assert.ok(page.includes(text), text)
   assert.match(page, />--node-id ID<.*cannot be used again/) // in a group of flags, and on two lines
 })
 
