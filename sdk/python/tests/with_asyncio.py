@@ -337,7 +337,13 @@ class Sharing(AsyncTest):
 
     async def test_each_attempt_has_the_token_of_its_caller(self) -> None:
         user: contextvars.ContextVar[str] = contextvars.ContextVar("user")
-        node = self.node(LOST, LOST, BOTH)
+        both = threading.Barrier(2, timeout=PATIENCE)
+
+        def lost_together() -> object:
+            both.wait()  # or one user's retry could take the second step
+            return LOST
+
+        node = self.node(lost_together, lost_together, BOTH)
         client = self.client(node, token=user.get)
 
         async def increase_as(name: str) -> int:
