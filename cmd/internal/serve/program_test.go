@@ -34,7 +34,7 @@ func TestHelp(t *testing.T) {
 	s := defaultSettings()
 	for _, group := range s.flagGroups() {
 		group.Flags.VisitAll(func(f *pflag.Flag) {
-			if !strings.Contains(help, " --"+f.Name+" ") {
+			if !strings.Contains(help, " --"+f.Name+" ") && !strings.Contains(help, " --"+f.Name+"[=true|false] ") {
 				t.Errorf("--%s is missing", f.Name)
 			}
 		})
