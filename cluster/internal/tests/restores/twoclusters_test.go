@@ -168,9 +168,10 @@ func TestAllMachinesStartAtOnceAfterARecovery(t *testing.T) {
 		if reply := nodes[1].Read(group); reply.Code != counter.NoLeader {
 			d.t.Errorf("the first read of an old node is %v", reply)
 		}
-		// The new node's refusal of a connection may arrive before its claim, and is then the reason.
-		d.wantNoWrite(nodes[2], "set-aside")
+		// The first write can arrive before the node has heard from any other, so its reason varies.
+		d.wantNoWrite(nodes[2], "")
 		d.wantNoData(nodes[2], replaced)
+		d.wantNoWrite(nodes[2], "set-aside")
 		d.wantWhole(7, nodes[0])
 	})
 }
