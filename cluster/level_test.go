@@ -152,8 +152,8 @@ func TestOlderBuildIsRefusedAfterTheLevelHasRisen(t *testing.T) {
 	})
 }
 
-// Releases before 0.17.0 name no protocol. They would not understand what this build sends.
-func TestPeerWithoutAProtocolIsToldWhatToDo(t *testing.T) {
+// Releases before 0.24.0 would not understand what this build sends.
+func TestPeerWithAnOldProtocolIsToldWhatToDo(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		c.WaitLeader()
 		c.WaitAgree()
@@ -163,7 +163,7 @@ func TestPeerWithoutAProtocolIsToldWhatToDo(t *testing.T) {
 		}
 		port, err := peer.Open(peer.Config{
 			Network: c.Network().Host("old"), ListenAddr: "old:9101",
-			Self:    func() peer.Hello { return peer.Hello{NodeID: "n2", HighestLevel: uint8(fsm.HighestLevel)} },
+			Self:    func() peer.Hello { return peer.Hello{NodeID: "n2", HighestLevel: 8, Protocol: 1} },
 			Resolve: func(id string) (string, bool) { return id + ":9101", true },
 			Logger:  hclog.NewNullLogger(),
 		})

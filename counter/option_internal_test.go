@@ -71,6 +71,7 @@ func TestNewOptionsNeedALevel(t *testing.T) {
 		6: {"id"},
 		7: {"modRevision"},
 		8: nil,
+		9: nil,
 	}
 	got := map[uint8][]string{}
 	for _, p := range optionsOf(new(Operation), true) {

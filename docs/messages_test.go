@@ -52,9 +52,6 @@ func TestQuotedMessagesExist(t *testing.T) {
 func TestComparedTextsStay(t *testing.T) {
 	const continuation = `accept the loss and watch with cursor=%(\[\d\])?d`
 	for _, c := range []struct{ reader, writer, pattern string }{
-		{"nodes of 0.23.0", "fsm/overdue.go", `^very many holds or contributions of this group have expired, and are still being undone; nothing was changed; try again soon$`},
-		{"nodes of 0.23.0", "cluster/internal/writes/room.go", `^a prefix has reached .* --prefix-bytes-max$`},
-		{"nodes of 0.23.0", "cluster/internal/writes/room.go", `^the prefix %q has reached .* --prefix-bytes-max$`},
 		{"the Redis port", "counter/limits.go", `^the key is empty`},
 		{"all clients", "httpapi/onecluster.go", `^; restored$`},
 		{"all clients", "httpapi/onecluster.go", `^ from $`},

@@ -48,6 +48,7 @@ func TestNewKindsNeedALevel(t *testing.T) {
 		6: {counter.Once},
 		7: {counter.Require},
 		8: {},
+		9: {},
 	}
 	for level, kinds := range released {
 		for _, kind := range kinds {

@@ -16,6 +16,7 @@ releases=(
   0.14.0-accc23773a4825f0b06c37f6f36517f2d8148ff4
   0.22.0-aeb5fd76aa7bfd715fca0c2b8c474547ffb861b9
   0.23.0-099679a02d38aec0533710b97ca71c2ddd198ee4
+  0.24.0-35e7b00b558e7f9370ebfa6bb2542dc0eacd6cc1
 )
 
 # The directories stay, because Go's build cache finds a package only under the same path.

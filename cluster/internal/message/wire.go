@@ -213,7 +213,6 @@ func DecodeReply(data []byte) (result counter.Result, refusal *counter.Error, er
 		if json.Unmarshal(data[1:], refusal) != nil {
 			return counter.Result{}, nil, errReply
 		}
-		addReason(refusal)
 		return counter.Result{}, refusal, nil
 	}
 	d := newReplyDecoder(data)

@@ -239,3 +239,10 @@ func TestOutcomeOfForwarding(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusalKeepsItsReason(t *testing.T) {
+	sent := counter.Errorf(counter.StateFull, "other words").WithReason(counter.ReasonQuota)
+	if _, refusal, err := DecodeReply(AppendRefusal(nil, sent)); err != nil || refusal.Reason != counter.ReasonQuota {
+		t.Errorf("got %#v, %v", refusal, err)
+	}
+}

@@ -190,7 +190,7 @@ func (h *handshake) check(remote Hello) error {
 	switch {
 	case errors.Is(err, ErrOutdated):
 		return h.refuseOutdated(remote.NodeID, err.Error())
-	case errors.Is(err, ErrRemoved) && remote.Protocol >= protocolRemoved:
+	case errors.Is(err, ErrRemoved):
 		_ = h.send(typeRemoved, encodeReason(err.Error())) // the connection is about to be closed anyway
 		return &handshakeError{refusedAdmit, &RefusedError{NodeID: remote.NodeID, Reason: err.Error()}}
 	case err != nil:

@@ -45,10 +45,8 @@ const claimBytes = 8 + 4 + 1
 const (
 	// Protocol is the Hello.Protocol of this build.
 	Protocol = 2
-	// ProtocolMin is the lowest one that this build works with. Releases before 0.17.0 send none.
-	ProtocolMin = 1
-	// protocolRemoved is the first one that knows typeRemoved.
-	protocolRemoved = 2
+	// ProtocolMin is the lowest one that this build works with. Releases before 0.24.0 send 1 or none.
+	ProtocolMin = 2
 )
 
 // Progress describes how recent a node's data is. It never goes backwards, even after a crash or

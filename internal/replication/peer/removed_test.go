@@ -11,28 +11,22 @@ import (
 	"tally/internal/testkit/peertest"
 )
 
-// TestRemovedNodeIsToldSo checks both directions of a connection. A node of protocol 1 would take the
-// message for a removal as garbage, so it receives an ordinary refusal with the same text.
+// A removal has a message of its own, so that no node has to compare the text of a refusal.
 func TestRemovedNodeIsToldSo(t *testing.T) {
 	removal := fmt.Errorf("n1 %w; join it under a new ID", peer.ErrRemoved)
 	for _, test := range []struct {
-		name     string
-		protocol uint8 // of n1
-		refusal  error // with which n2 refuses n1
-		removed  bool
+		name    string
+		refusal error // with which n2 refuses n1
+		removed bool
 	}{
-		{"this protocol", peer.Protocol, removal, true},
-		{"protocol 1", 1, removal, false},
-		{"another refusal with the same text", peer.Protocol, errors.New(removal.Error()), false},
+		{"a removal", removal, true},
+		{"another refusal with the same text", errors.New(removal.Error()), false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster(t)
 				var dialed *peer.RefusedError // what n1 learns from a node that dials it
 				c.open("n1", func(config *peer.Config) {
-					hello := peertest.Hello("n1")
-					hello.Protocol = test.protocol
-					config.Self = func() peer.Hello { return hello }
 					config.OnRefused = func(refused *peer.RefusedError) { dialed = refused }
 				})
 				c.open("n2", func(config *peer.Config) { config.Admit = func(peer.Hello) error { return test.refusal } })

@@ -16,12 +16,7 @@ type intendedBreak struct {
 }
 
 // intendedBreaks has the breaks by the name of the test that finds them. A release empties it.
-var intendedBreaks = map[string][]intendedBreak{
-	"TestTally": {
-		{"flag tally serve --history VALUE", "To turn the history off, pass `--history 0`"},
-		{"flag tally serve --history-bytes-max VALUE", "its default size remains 10 GiB"},
-	},
-}
+var intendedBreaks = map[string][]intendedBreak{}
 
 // report fails unless the breaks that a test has found are exactly its intendedBreaks.
 func report(t *testing.T, found []string) {

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,16 +35,16 @@ func sellOne(group, key string) counter.Operation {
 	return client.OpDecrease(group, map[string]int64{key: 1}, client.Min(0))
 }
 
-// TestRiseToLevel9 upgrades a busy cluster with open holds, raises its level, and
+// TestRiseToLevel9 upgrades a cluster of level 8 with open holds, raises its level under load, and
 // restores it from an archive with the entries of both levels.
 func TestRiseToLevel9(t *testing.T) {
 	t.Parallel()
-	release, archive := newestRelease(t), t.TempDir()
+	releases, archive := allReleases(t), t.TempDir()
+	release := releases[slices.IndexFunc(releases, func(build string) bool { return strings.HasPrefix(filepath.Base(build), "0.23.0-") })]
 	// With a short log, a new leader would lack entries that the old one has not uploaded.
 	c := startCluster(t, newNodes(t, release, "serve", "--backup-to", archive, "--backup-interval", "100ms"), "--trailing-logs", "100000")
 	c.tally(release, "cluster", "level", "hold")
 	c.awaitArchived()
-	stopLoad := c.startLoad()
 	var changes []change
 	send := func(refusal error, operations ...counter.Operation) {
 		one := change{key: c.client.NewIdempotencyKey(), operations: operations, refusal: refusal}
@@ -60,9 +62,17 @@ func TestRiseToLevel9(t *testing.T) {
 	}
 	shop("release", nil, nil, nil)
 	for _, n := range c.nodes {
-		c.run(n, *checkout)
-		shop("after-"+n.ID, nil, nil, nil)
+		c.stop(n)
 	}
+	for _, n := range c.nodes {
+		c.start(n, *checkout)
+	}
+	for _, n := range c.nodes {
+		c.awaitReady(n)
+	}
+	stopLoad := c.startLoad()
+	c.check()
+	shop("upgraded", nil, nil, nil)
 	beforeRise := c.awaitArchived()
 
 	c.tally(*checkout, "cluster", "level", "raise")
