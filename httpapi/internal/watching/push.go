@@ -117,13 +117,15 @@ func (s *pushStream) refuseLocked(err *counter.Error) {
 	if !s.blocked {
 		_, _ = s.send(s.chunk(out, len(out)))
 	}
+	s.stopLocked(false)
 	s.closeLocked()
 }
 
+// closeLocked implements wireOwner. A stream that breaks looks like one that its client has closed.
 func (s *pushStream) closeLocked() {
 	if !s.closed {
 		s.disconnectLocked(false)
-		s.stopLocked()
+		s.stopLocked(true)
 		s.server.streams.open.Dec()
 	}
 }

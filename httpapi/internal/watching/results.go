@@ -95,6 +95,7 @@ type awaitedResults struct {
 	sleeper
 	woken   chan struct{}
 	started bool
+	ended   bool // by the node, with an error or with the reply to a long poll; otherwise the client has left
 
 	all     bool  // the client needs all values
 	changed []int // or else those at these indexes
@@ -154,7 +155,7 @@ func (w *awaitedResults) fetch(bool) (err *counter.Error) {
 	first := w.query.Values[0]
 	if w.changed, err = w.query.Poll(w.changed[:0]); err != nil {
 		// A long poll replies with the unchanged values. The client's next request gets the error.
-		w.query.Values[0], w.changed = first, nil
+		w.query.Values[0], w.changed, w.ended = first, nil, true
 	}
 	return err
 }
@@ -162,6 +163,7 @@ func (w *awaitedResults) fetch(bool) (err *counter.Error) {
 func (w *awaitedResults) hasNews() bool { return w.all || len(w.changed) > 0 }
 
 func (w *awaitedResults) appendReply(out []byte) []byte {
+	w.ended = true
 	return w.appendAll(out, w.query.Values, versionOf(w.query.Values))
 }
 
@@ -182,5 +184,5 @@ func (w *awaitedResults) hasUnsentProgress() bool { return false }
 
 func (w *awaitedResults) close() {
 	w.stopTimer()
-	w.query.Close()
+	w.query.Close(!w.ended)
 }

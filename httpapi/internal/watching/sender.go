@@ -94,10 +94,10 @@ func (s *sender) authenticateLocked() {
 	}()
 }
 
-// stopLocked ends the query, if there is one.
-func (s *sender) stopLocked() {
+// stopLocked ends the query, if there is one. left says that the client has ended it on purpose.
+func (s *sender) stopLocked(left bool) {
 	if s.query != nil {
-		s.query.Close()
+		s.query.Close(left)
 	}
 	s.query, s.missed = nil, false
 }

@@ -208,7 +208,7 @@ func (s *socket) beginClosingLocked(last []byte, status ws.StatusCode) {
 	if s.state != socketOpen {
 		return
 	}
-	s.removeAllLocked()
+	s.removeAllLocked(false)
 	s.state = socketDraining
 	s.farewell = appendFrame(last, ws.OpClose, ws.NewCloseFrameBody(status, ""))
 	s.sayFarewellLocked()
@@ -242,15 +242,15 @@ func (s *socket) closeLocked() {
 	s.state = socketClosed
 	s.finished.Broadcast()
 	s.requests.cancel()
-	s.removeAllLocked()
+	s.removeAllLocked(false)
 	s.timer.Stop()
 	s.disconnectLocked(false)
 	s.server.sockets.Dec()
 }
 
-func (s *socket) removeAllLocked() {
+func (s *socket) removeAllLocked(left bool) {
 	for _, u := range s.subscriptions {
-		u.removeLocked()
+		u.removeLocked(left)
 	}
 }
 

@@ -9,6 +9,12 @@
 // parts of the topics that are due, queues their viewers, and wakes the first ones. A part has only
 // its newest Value, so no message waits for a slow viewer. Between rounds, the goroutine rests.
 //
+// A Presence counts a viewer in a counter. The node holds a lease for it, and renews the viewer's
+// contribution three times per ttl. A lease lingers after its last Presence, so that a client can
+// reconnect without a write. If the client has left on purpose, the node then withdraws the
+// contribution, and otherwise lets it expire. Nodes do not know of each other's viewers: one that sees
+// the withdrawal of a contribution for which it has a lease contributes again.
+//
 // The package knows nothing of HTTP or of permissions.
 package live
 
@@ -73,6 +79,7 @@ type Engine struct {
 	work     chan struct{} // holds a value when a round may have something to do
 	everyone atomic.Bool   // the next round wakes all viewers
 	losses   atomic.Uint64 // how often LoseContact has ended the viewers
+	stopping atomic.Bool   // see AnnounceStop
 	ctx      context.Context
 	stop     context.CancelFunc
 	running  sync.WaitGroup
@@ -114,7 +121,7 @@ func Open(config Config) *Engine {
 	e.running.Go(e.run)
 	e.running.Go(e.watchContact)
 	for class := range e.presence {
-		e.running.Go(func() { e.presence[class].run(e.ctx) })
+		e.running.Go(func() { e.presence[class].run(e.ctx, e.mayWithdraw) })
 	}
 	return e
 }
@@ -129,6 +136,9 @@ func (e *Engine) Close() {
 // Publish marks what the events of an applied entry have changed. Its time does not depend on the
 // number of viewers.
 func (e *Engine) Publish(events []counter.Event) {
+	for class := range e.presence {
+		e.presence[class].withdrawn.publish(events)
+	}
 	if e.topics.publish(events) {
 		signal(e.work)
 	}

@@ -28,8 +28,7 @@ const (
 )
 
 type presenceID struct {
-	counter.Name
-	user    string
+	contributionID
 	askedMs int64 // the ttl that the holders have asked for
 }
 
@@ -52,15 +51,17 @@ type lease struct {
 	holders   map[*Presence]struct{}
 	due       time.Time      // of the next renewal; zero before the first attempt
 	left      time.Time      // when the last holder left
+	gone      bool           // that holder's client has left on purpose
 	asked     bool           // a holder has arrived since due; a long poll may end before the next scan
 	refusal   *counter.Error // of the last attempt
 	noRoom    bool           // the state was full for it; only run and its batches use it
 }
 
-// presence renews the contributions of the viewers of this node. It never withdraws one, because
-// the user may have another stream on another node.
+// presence renews the contributions of the viewers of this node, and withdraws those of the viewers
+// who have left.
 type presence struct {
-	work chan struct{} // holds a value when fresh may have elements
+	work      chan struct{} // holds a value when fresh may have elements
+	withdrawn withdrawals
 
 	mu      sync.Mutex
 	backend Backend
@@ -94,7 +95,7 @@ type Presence struct {
 // must close the presence.
 func (e *Engine) Present(backend Backend, sponsor Sponsor, o *Renewal, connected func() bool) (*Presence, *counter.Error) {
 	p := &e.presence[sponsor.Class]
-	id := presenceID{counter.Name{Group: o.Group, Key: o.Counters[0].Key}, o.Contributor, o.Expiry.Ms}
+	id := presenceID{contributionID{counter.Name{Group: o.Group, Key: o.Counters[0].Key}, o.Contributor}, o.Expiry.Ms}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l := p.leases[id]
@@ -105,6 +106,7 @@ func (e *Engine) Present(backend Backend, sponsor Sponsor, o *Renewal, connected
 		}
 		l = &lease{sponsor: sponsor, ttlMs: ttlMs, left: time.Now(), written: make(chan struct{}), holders: map[*Presence]struct{}{}}
 		p.leases[id], p.fresh = l, append(p.fresh, l)
+		p.withdrawn.wanted.Store(true)
 		signal(p.work)
 	}
 	one := &Presence{all: p, lease: l, connected: connected}
@@ -133,28 +135,36 @@ func (one *Presence) Refusal() *counter.Error {
 	return one.lease.refusal
 }
 
-// Close lets the contribution expire, unless another presence has it.
-func (one *Presence) Close() {
+// Close ends the presence. left says that its client has left on purpose. Unless another presence has
+// the contribution after the linger, it is then withdrawn, and otherwise it expires.
+func (one *Presence) Close(left bool) {
 	one.all.mu.Lock()
 	defer one.all.mu.Unlock()
 	delete(one.lease.holders, one)
+	one.lease.gone = left && one.lease.refusal == nil
 	if one.lease.refusal == nil { // otherwise clients that keep asking would keep the refusal
 		one.lease.left = time.Now()
 	}
 }
 
-// run sets and renews contributions until ctx ends. Those that arrive during a batch form the next.
-func (p *presence) run(ctx context.Context) {
+// run sets, renews and withdraws contributions until ctx ends. Those that arrive during a batch form
+// the next.
+func (p *presence) run(ctx context.Context, mayWithdraw func() bool) {
 	var scan <-chan time.Time // nil while there are no leases
+	var scanned, stalled time.Time
 	for {
 		select {
 		case <-p.work:
 			if scan == nil {
-				scan = time.After(scanInterval)
+				scan, scanned = time.After(scanInterval), time.Now()
 			}
 			p.setFresh(ctx)
 		case <-scan:
-			due, empty := p.scan(time.Now())
+			if time.Since(scanned) >= stallMin {
+				stalled = time.Now()
+			}
+			scanned = time.Now()
+			due, gone, empty := p.scan(scanned)
 			if scan = nil; !empty {
 				scan = time.After(scanInterval)
 			}
@@ -162,6 +172,10 @@ func (p *presence) run(ctx context.Context) {
 				inBatches(leases, func(batch []*lease) {
 					p.renewApart(ctx, slices.DeleteFunc(batch, p.abandoned))
 				})
+			}
+			if time.Since(stalled) > afterStall && time.Since(scanned) < stallMin && mayWithdraw() {
+				// There is no second attempt, because the ttl ends the contribution anyway.
+				inBatches(gone, func(batch []*lease) { p.renewApart(ctx, batch) })
 			}
 		case <-ctx.Done():
 			return
@@ -197,16 +211,24 @@ func inBatches(leases []*lease, renew func(batch []*lease)) {
 }
 
 // scan returns the leases to renew, apart from those that found no room, and forgets those without
-// holders.
-func (p *presence) scan(now time.Time) (due [2][]*lease, empty bool) {
+// holders. It returns a forgotten lease in gone if its viewer has left, with a withdrawal as its operation.
+func (p *presence) scan(now time.Time) (due [2][]*lease, gone []*lease, empty bool) {
+	withdrawn := p.withdrawn.take()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id, l := range p.leases {
+		if !l.due.IsZero() && withdrawn[id.contributionID] {
+			l.due = now
+		}
 		switch {
 		case l.due.IsZero():
 		case len(l.holders) == 0 && now.Sub(l.left) >= linger:
 			delete(p.leases, id)
 			p.charges.remove(l.sponsor, l.ttlMs)
+			if l.gone && l.refusal == nil {
+				l.operation.Operation = counter.Operation{Kind: counter.Withdraw, Group: id.Group, Keys: []string{id.Key}, Contributor: id.user}
+				gone = append(gone, l)
+			}
 		case len(l.holders) == 0 && !l.asked, now.Before(l.due):
 		case l.noRoom:
 			due[1] = append(due[1], l)
@@ -214,7 +236,8 @@ func (p *presence) scan(now time.Time) (due [2][]*lease, empty bool) {
 			due[0] = append(due[0], l)
 		}
 	}
-	return due, len(p.leases) == 0
+	p.withdrawn.wanted.Store(len(p.leases) > 0)
+	return due, gone, len(p.leases) == 0
 }
 
 // abandoned reports whether all clients of a lease have disconnected, even if their streams have

@@ -141,7 +141,7 @@ func TestShortPollsKeepAViewerPresent(t *testing.T) {
 					t.Fatal(err)
 				}
 				p.Wait(t.Context())
-				p.Close()
+				p.Close(false)
 				left = time.Now()
 			}
 			time.Sleep(ttl)
@@ -193,7 +193,7 @@ func TestPresenceBeyondTheAllowanceHasALongerTTL(t *testing.T) {
 				viewers = append(viewers, r.wantTTL(t, elsewhere, time.Second))
 				for _, p := range viewers {
 					p.Wait(t.Context())
-					p.Close()
+					p.Close(false)
 				}
 				time.Sleep(2 * linger)
 			}

@@ -122,7 +122,7 @@ export function textDecoderClass() {
  * @property {((event?: any) => void) | null} onerror
  * @property {((event?: any) => void) | null} onclose
  * @property {(message: string) => void} send
- * @property {() => void} close
+ * @property {(code: number) => void} close
  */
 
 /** @returns {(new (url: string) => Connection) | undefined} */

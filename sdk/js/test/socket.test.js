@@ -197,6 +197,19 @@ test('all subscriptions leave a node that is cut off for one new socket', async 
   assert.deepEqual([network.attempts, network.open.size, network.open.has(socket)], [2, 1, false])
 })
 
+test('the close code tells a node whether the user has left', async (t) => {
+  const { cluster, network } = prepare(t)
+  const leave = cluster.connect({ watch: 'socket' }).live([{ group: 'g' }], () => {})
+  await cluster.pass(1000)
+  const [silent] = network.open
+  cluster.faults.set(silent.host, () => new Promise(() => {}))
+  await cluster.pass(20_000)
+  assert.deepEqual(network.closeCodes, [4000])
+  leave()
+  await cluster.pass(20_000)
+  assert.deepEqual(network.closeCodes, [4000, 1000])
+})
+
 test('a socket of another cluster is not used', async (t) => {
   const { cluster, network, start, current } = prepare(t)
   for (const host of cluster.hosts) network.clusters.set(host, 'home')

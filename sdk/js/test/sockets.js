@@ -17,6 +17,8 @@ export function withSockets(t, cluster) {
     attempts: 0,
     /** @type {any[]} the messages of clients */
     sent: [],
+    /** @type {number[]} the codes with which the client has closed sockets */
+    closeCodes: [],
     /** @type {Map<string, string>} the cluster of each host */
     clusters: new Map(),
   }
@@ -108,8 +110,10 @@ export function withSockets(t, cluster) {
       if (this.readyState === this.OPEN) this.onmessage?.({ data: JSON.stringify(message) })
     }
 
-    close() {
+    /** @param {number} [code] */
+    close(code) {
       if (!network.open.delete(this)) return
+      if (code) network.closeCodes.push(code)
       this.readyState = 3
       for (const subscription of this.#subscriptions.values()) subscription.abort()
       this.onclose?.()

@@ -614,7 +614,7 @@ export interface PresencePart {
   group: string
   /** The key of the counter. */
   present: string
-  /** How long the user still counts afterwards, such as `'30s'`. The `ttl` of a rule replaces it. */
+  /** How long the user still counts if the connection breaks, such as `'30s'`. The `ttl` of a rule replaces it. */
   ttl?: string
   /** The default is the caller. */
   user?: string

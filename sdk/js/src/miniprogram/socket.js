@@ -40,9 +40,10 @@ export class HostSocket {
     this.#task.send({ data, fail: this.#fail })
   }
 
-  close() {
+  /** @param {number} [code] */
+  close(code) {
     this.readyState = CLOSED
-    this.#task.close({ fail() {} }) // it has ended already, or #opened tries again
+    this.#task.close({ code, fail() {} }) // it has ended already, or #opened tries again
   }
 
   #opened() {

@@ -32,6 +32,8 @@ const LINGER_MS = 1000
 const PAGE_LINGER_MS = 10_000
 // When a node stops, its clients reach the other nodes within this time.
 const RETURN_MS = 2000
+// The close code with which a client gives up on a node. Its user has not left, and stays present.
+const GIVING_UP = 4000
 // A message has at most 1 MiB, and a character at most three bytes.
 const BODY_LENGTH_MAX = 340_000
 
@@ -323,14 +325,15 @@ export class Socket {
     if (this.#closed) return
     if (!this.answered) this.#endpoint.home.lost(this.#endpoint)
     if (this.answered && (!error || isPassing(error))) this.#leaveNode(error)
-    this.#close(!this.answered, error)
+    this.#close(!this.answered, error, GIVING_UP)
   }
 
   /**
    * @param {boolean} failed
    * @param {TallyError} [error]
+   * @param {number} [code]
    */
-  #close(failed, error) {
+  #close(failed, error, code = 1000) {
     if (this.#closed) return
     this.#closed = true
     this.usable = this.#open = false
@@ -340,7 +343,7 @@ export class Socket {
     if (connection) {
       connection.onopen = connection.onmessage = connection.onclose = null
       connection.onerror = () => {} // some runtimes throw an error that has no handler
-      connection.close()
+      connection.close(code)
     }
     this.#config.closed(failed)
     this.#requests.closed()
