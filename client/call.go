@@ -80,6 +80,9 @@ func (c *call) run(caller context.Context) error {
 	ctx := c.client.lend(caller)
 	defer ctx.end()
 	c.deadline = c.client.deadlineOf(ctx)
+	if _, limited := ctx.Deadline(); !limited {
+		c.deadline = c.deadline.Add(c.request.extra)
+	}
 	if ctx.Err() != nil {
 		return c.over(ctx)
 	}

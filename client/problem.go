@@ -21,6 +21,7 @@ type problem struct {
 	Key          string          `json:"key"`
 	Value        int64           `json:"value"`
 	Expires      time.Time       `json:"expires"`
+	Earliest     time.Time       `json:"earliest"`
 	Revision     uint64          `json:"revision"`
 	ServerTimeMs int64           `json:"serverTimeMs"`
 	Leader       *counter.Leader `json:"leader"`
@@ -39,13 +40,16 @@ func decodeProblem(header http.Header, body []byte) (_ *counter.Error, definite 
 	if p.Definite == nil { // errors of proxies can have a code, too
 		return nil, false, errors.New(`the field "definite" is missing`)
 	}
-	var expiresMs int64
+	var expiresMs, earliestMs int64
 	if !p.Expires.IsZero() {
 		expiresMs = p.Expires.UnixMilli()
 	}
+	if !p.Earliest.IsZero() {
+		earliestMs = p.Earliest.UnixMilli()
+	}
 	return &counter.Error{
 		Code: p.Code, Detail: p.Detail, Param: p.Param, Operation: p.Operation, Key: p.Key, Value: p.Value, ExpiresMs: expiresMs,
-		Revision: p.Revision, ServerTimeMs: p.ServerTimeMs, Leader: p.Leader, Removed: p.Removed,
+		Revision: p.Revision, ServerTimeMs: p.ServerTimeMs, EarliestMs: earliestMs, Leader: p.Leader, Removed: p.Removed,
 		RetryAfter: retryAfter(header),
 		Replayed:   header.Get("Idempotent-Replayed") == "true",
 	}, *p.Definite, nil

@@ -71,7 +71,7 @@ func (c *call) attempt(ctx context.Context) *failure {
 func (c *call) takeTurn(ctx context.Context, form *sharedForm) (failed *failure, again bool) {
 	now := time.Now()
 	left := c.deadline.Sub(now)
-	allowed := min(left, c.client.attemptTime(left, c.request, c.timedOut))
+	allowed := min(left, c.client.attemptTime(left, c.request, c.timedOut)+c.request.extra)
 	if c.last != nil { // one attempt that can be answered is better than two that cannot
 		allowed = max(allowed, min(c.retryTime(), left, c.client.config.attemptTimeout))
 	}
@@ -87,7 +87,7 @@ func (c *call) takeTurn(ctx context.Context, form *sharedForm) (failed *failure,
 	if form != nil {
 		w.CallsMax = form.partsMax
 	}
-	if c.client.isNested(ctx) {
+	if c.client.isNested(ctx) || c.request.extra > 0 {
 		c.previous, _, failed = c.client.fly(ctx, &flight{Calls: []*queuedCall{w}, Deadline: c.deadline, AttemptTime: allowed}, *c.request)
 		return failed, false
 	}
@@ -161,7 +161,7 @@ func (c *Client) fly(ctx context.Context, f *flight, r request) (to *endpoint, r
 		failed.waited = time.Since(now)
 	}
 	result.Outcome = outcomeOf(failed)
-	if result.Outcome == flow.Served && !r.isStale() {
+	if result.Outcome == flow.Served && !r.isStale() && r.extra == 0 {
 		c.served.latency.Store(int64(time.Since(now)))
 	}
 	c.note(ctx, to, failed)

@@ -169,6 +169,9 @@ type Error struct {
 	// ServerTimeMs is the server's time in Unix milliseconds if an idempotency key was
 	// refused, so that the client can correct its clock. Otherwise it is 0.
 	ServerTimeMs int64
+	// EarliestMs, with PositionTooOld for a timeline, is the time in Unix milliseconds from which the
+	// history has all changes. Otherwise, or if there is no history, it is 0.
+	EarliestMs int64
 	// Replayed means that this error is the stored result of an earlier attempt with the same
 	// idempotency key.
 	Replayed bool

@@ -1057,6 +1057,52 @@ paths:
                   next: {type: string, minLength: 1}
         default: {$ref: "#/components/responses/ProblemReply"}
 
+  /v1/groups/{group}/timeline:
+    parameters:
+      - $ref: "#/components/parameters/Group"
+    get:
+      operationId: readTimeline
+      x-tally-role: service
+      tags: [watches]
+      summary: Read the past of a group
+      description: >-
+        Computes each counter's values and peak from the history, and includes every write that was acknowledged before
+        the request. The caller needs the permissions `read` and `watch`. If the history lacks a change of the range, the
+        error is `position_too_old`, and its field `earliest` has a `since` that works. A request can take up to 50
+        seconds, and then fails with `overloaded`.
+      parameters:
+        - name: since
+          in: query
+          required: true
+          description: When the first step begins, as an RFC 3339 time or as a duration before the cluster's time.
+          schema: {type: string, examples: [1h, "2026-01-31T12:00:00Z"]}
+        - name: until
+          in: query
+          description: >-
+            The end of the range, which is not part of it, in the same forms as `since`. The default, and the latest
+            possible end, is the cluster's time.
+          schema: {type: string, examples: [30m, "2026-01-31T13:00:00Z"]}
+        - name: step
+          in: query
+          description: >-
+            The length of a step, in whole seconds. The last step can be shorter. A timeline can have 1,500 steps.
+          schema: {type: string, default: 1m, examples: [10s, 24h]}
+        - $ref: "#/components/parameters/KeysParameter"
+        - name: changes
+          in: query
+          description: Also return the newest changes of the range, up to this number.
+          schema: {type: integer, minimum: 1, maximum: 1000}
+        - $ref: "#/components/parameters/Int64Parameter"
+      responses:
+        "200":
+          description: The timeline.
+          headers:
+            X-Request-Id: {$ref: "#/components/headers/RequestID"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Timeline"}
+        default: {$ref: "#/components/responses/ProblemReply"}
+
   /v1/groups/{group}/watch:
     parameters:
       - $ref: "#/components/parameters/Group"
@@ -2578,6 +2624,70 @@ components:
                 $ref: "#/components/schemas/Value"
               expires: {type: string, format: date-time}
         next: {type: string, minLength: 1}
+    Timeline:
+      type: object
+      required: [group, revision, since, until, stepMs, counters, changeCount]
+      properties:
+        group: {$ref: "#/components/schemas/GroupID"}
+        revision: {$ref: "#/components/schemas/Revision"}
+        since: {type: string, format: date-time}
+        until: {type: string, format: date-time}
+        stepMs: {description: The length of a step in milliseconds., type: integer, format: int64, minimum: 1000}
+        counters:
+          description: The counters that exist now, or have changed since the range began, by key.
+          type: object
+          maxProperties: 40
+          additionalProperties: {$ref: "#/components/schemas/CounterTimeline"}
+        changeCount: {description: How many changes these counters have had in the range., type: integer, format: int64, minimum: 0}
+        changes:
+          description: With the parameter `changes`, the newest sets, increases, decreases and deletes, newest first.
+          type: array
+          maxItems: 1000
+          items: {$ref: "#/components/schemas/Event"}
+    CounterTimeline:
+      description: The past of one counter. While a counter does not exist, its value is 0.
+      type: object
+      required: [start, peak, points]
+      properties:
+        start:
+          description: >-
+            The value at `since`. It is null if the first change after that is a set or a delete, because their events
+            lack the old value. The points then begin with the step of that change.
+          type: [integer, "null"]
+          format: int64
+          x-tally-int64-string: true
+        peak:
+          description: The greatest `high`, or null if there are no points.
+          type: [integer, "null"]
+          format: int64
+          x-tally-int64-string: true
+        points:
+          type: array
+          maxItems: 1500
+          items: {$ref: "#/components/schemas/TimelinePoint"}
+    TimelinePoint:
+      type: object
+      required: [time, value, high, added, removed]
+      properties:
+        time: {description: When the step begins., type: string, format: date-time}
+        value:
+          description: The value at the end of the step.
+          $ref: "#/components/schemas/Value"
+        high:
+          description: The highest value at the start of the step, or after any revision in it.
+          $ref: "#/components/schemas/Value"
+        added:
+          description: The sum of the step's increases, which can exceed 64 bits. Sets and deletes do not count.
+          type: integer
+          format: int64
+          x-go-type: json.Number
+          x-tally-int64-string: true
+        removed:
+          description: The sum of the step's decreases, which can exceed 64 bits.
+          type: integer
+          format: int64
+          x-go-type: json.Number
+          x-tally-int64-string: true
     QueryPart:
       description: >-
         One read of a query. A part with only `group` reads the group's counters, a part with `group` and `contributors`
@@ -3457,6 +3567,10 @@ components:
             Identifies the credentials of a request that exceeded a user's rate limit. It is the first 32 hex digits of
             the SHA-256 of the value of `Authorization`, a newline, and the value of `X-Tally-User`.
           type: string
+        earliest:
+          description: With `position_too_old` for a timeline, the earliest `since` that the history covers.
+          type: string
+          format: date-time
         serverTimeMs:
           description: >-
             With `idempotency_key_expired`, the cluster's time in Unix milliseconds, so that the client can correct the

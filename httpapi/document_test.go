@@ -26,6 +26,7 @@ var pagesOnANode = [][]manualPage{
 	{{path: "../docs/using/queries.md"}},
 	{{path: "../docs/using/recipes.md"}},
 	{{path: "../docs/using/retries.md"}},
+	{{path: "../docs/using/timeline.md"}},
 }
 
 // A manualPage selects the examples of one page.

@@ -51,7 +51,7 @@ func (m *metrics) route(rt *route) routeMetrics {
 		method:   rt.method,
 		ok:       sync.OnceValue(func() prometheus.Counter { return requests.WithLabelValues(rt.method, "200") }),
 	}
-	if !rt.watches {
+	if rt.isTimed() {
 		found.seconds = m.seconds.WithLabelValues(rt.name)
 	}
 	return found

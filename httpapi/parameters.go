@@ -37,7 +37,8 @@ type parameters struct {
 	debug   int // above 0, a profile is text
 	gc      int // above 0, a garbage collection precedes a profile
 
-	watch watching.Query
+	watch    watching.Query
+	timeline timelineQuery
 }
 
 // decode reads the query of a URL. Parameters that are not in taken are errors. Only
@@ -63,14 +64,14 @@ func (q *parameters) decode(raw string, taken []string) *counter.Error {
 			return counter.Errorf(counter.InvalidRequest, "the query parameter %q is given twice; give it once", name).WithParam(name)
 		}
 		seen = append(seen, name)
-		if err := q.set(name, value); err != nil {
+		if err := q.set(name, value, taken); err != nil {
 			return err.WithParam(name)
 		}
 	}
 	return nil
 }
 
-func (q *parameters) set(name, value string) *counter.Error {
+func (q *parameters) set(name, value string, taken []string) *counter.Error {
 	switch name {
 	case "key":
 		return q.addKey(value)
@@ -112,7 +113,16 @@ func (q *parameters) set(name, value string) *counter.Error {
 	case "after":
 		return q.watch.SetAfter(value)
 	case "since":
+		if slices.Contains(taken, "until") { // the start of a range, and not of a watch
+			return q.timeline.setSince(value)
+		}
 		return q.watch.SetSince(value)
+	case "until":
+		return setBound(&q.timeline.until, value)
+	case "step":
+		return q.timeline.setStep(value)
+	case "changes":
+		return q.timeline.setChanges(value)
 	case "wait":
 		return q.watch.SetWait(value)
 	case "once":

@@ -55,6 +55,7 @@ func TestEveryRouteChecksGroupsAndVerbs(t *testing.T) {
 		{"decreaseCounters", "POST", "/v1/groups/room:1/decrease", `{"counters":{"a":1}}`, []identity.Verb{identity.Decrease}},
 		{"readHold", "GET", "/v1/groups/room:1/holds/h", "", []identity.Verb{identity.Read}},
 		{"listHolds", "GET", "/v1/groups/room:1/holds", "", []identity.Verb{identity.Read}},
+		{"readTimeline", "GET", "/v1/groups/room:1/timeline?since=1h", "", []identity.Verb{identity.Read, identity.Watch}},
 		{"readCounter", "GET", one, "", []identity.Verb{identity.Read}},
 		{"setCounter", "PUT", one, `{"value":1}`, []identity.Verb{identity.Set}},
 		{"deleteCounter", "DELETE", one, "", []identity.Verb{identity.Delete}},
@@ -88,6 +89,9 @@ func TestEveryRouteChecksGroupsAndVerbs(t *testing.T) {
 	} {
 		tested[c.route] = true
 		a := newAPI(t, withTokens(t))
+		if c.route == "readTimeline" {
+			a = newAPIWithHistory(t, withTokens(t))
+		}
 		a.backend.give("room:1", map[string]int64{"a": 1})
 		if c.route == "readHold" {
 			a.do("POST", one+"/increase", `{"value":1,"hold":"h","ttl":"1h"}`, "Authorization", restricted(t, nil, nil)).ok()

@@ -64,6 +64,9 @@ func (rt *route) isAudited() bool {
 	return rt.class == administers || rt.action == identity.Backup || rt.action == identity.Profile
 }
 
+// isTimed reports whether the route's latency says something about the health of the node.
+func (rt *route) isTimed() bool { return !rt.watches && rt.action != identity.ReadTimelines }
+
 // routes returns the whole API, except for HEAD and OPTIONS, which register adds.
 func routes() []route {
 	const (
@@ -91,6 +94,8 @@ func routes() []route {
 		{name: "deleteCounter", method: DELETE, path: one, action: identity.WriteCounters, class: mutates, query: q("int64"), handle: changeGroup(counter.Delete)},
 		{name: "increaseCounter", method: POST, path: one + "/increase", action: identity.WriteCounters, class: mutates, body: optionalBody, query: q("int64"), handle: changeGroup(counter.Increase)},
 		{name: "decreaseCounter", method: POST, path: one + "/decrease", action: identity.WriteCounters, class: mutates, body: optionalBody, query: q("int64"), handle: changeGroup(counter.Decrease)},
+
+		{name: "readTimeline", method: GET, path: group + "/timeline", action: identity.ReadTimelines, class: reads, query: q("since", "until", "step", "key", "changes", "int64"), handle: (*call).readTimeline},
 
 		{name: "listHolds", method: GET, path: group + "/holds", action: identity.ReadCounters, class: reads, query: q("limit", "cursor", "int64"), handle: (*call).listHolds},
 		{name: "readHold", method: GET, path: group + "/holds/:id", action: identity.ReadCounters, class: reads, query: q("int64"), handle: (*call).readHold},

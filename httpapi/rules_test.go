@@ -94,6 +94,8 @@ func attempts() map[string][]string {
 		"PUT /v1/rankings/{name}":    {`{"prefix":"","key":"likes"}`},
 		"DELETE /v1/rankings/{name}": plain,
 
+		"GET " + group + "/timeline": {"?since=1h&changes=10 "},
+
 		"GET " + group + "/holds":               plain,
 		"GET " + group + "/holds/{id}":          plain,
 		"DELETE " + group + "/holds/{id}":       plain,

@@ -86,7 +86,7 @@ func newCommand(p *program) *cobra.Command {
 	add(startGroup, p.serveCommand(), p.demoCommand())
 	add(countersGroup, p.getCommand(), p.queryCommand(), p.setCommand(), p.increaseCommand(), p.decreaseCommand(), p.deleteCommand(),
 		p.holdsCommand(), p.confirmCommand(), p.releaseCommand(),
-		p.watchCommand(), p.batchCommand(), p.groupsCommand(), p.importCommand(), p.exportCommand())
+		p.watchCommand(), p.timelineCommand(), p.batchCommand(), p.groupsCommand(), p.importCommand(), p.exportCommand())
 	add(rankingsGroup, p.contributeCommand(), p.increaseContributionCommand(), p.withdrawCommand(), p.contributionsCommand(),
 		p.contributorsCommand(), p.rankingCommand(), p.rankingsCommand())
 	add(clusterGroup, p.waitCommand(), p.statusCommand(), p.membersCommand(), p.transferCommand(), p.joinCommand(), p.removeCommand(), p.clusterCommand(),

@@ -32,6 +32,9 @@ func AppendProblem(out []byte, e *counter.Error, definite, quoted bool, requestI
 	if e.ExpiresMs != 0 {
 		out = opjson.AppendStringField(out, "expires", counter.TimeText(e.ExpiresMs))
 	}
+	if e.EarliestMs != 0 {
+		out = opjson.AppendStringField(out, "earliest", counter.TimeText(e.EarliestMs))
+	}
 	if e.Revision != 0 {
 		out = opjson.AppendNumberField(out, "revision", e.Revision)
 	}

@@ -32,6 +32,7 @@ const (
 	WatchCounters  Action = "watch counters"
 	UseIDs         Action = "use holds or once"
 	ListGroups     Action = "list groups"
+	ReadTimelines  Action = "read timelines"
 	DeleteGroups   Action = "delete groups by prefix"
 	RemoveUser     Action = "remove all contributions of a user"
 	ManageRankings Action = "list, declare or delete rankings"
@@ -58,6 +59,7 @@ var permissions = [...]Permission{
 	{WatchCounters, RoleUser, true},
 	{UseIDs, RoleService, true}, // the IDs belong to the group, so each caller can end or use up those of others
 	{ListGroups, RoleService, true},
+	{ReadTimelines, RoleService, true}, // one request can read the whole history
 	{DeleteGroups, RoleService, true},
 	{RemoveUser, RoleService, true},
 	{ManageRankings, RoleService, true},

@@ -14,8 +14,8 @@ import (
 func TestWhatEachRoleMayDo(t *testing.T) {
 	allowed := map[identity.Role]string{
 		identity.RoleUser:    "read counters, change counters, watch counters",
-		identity.RoleService: "read counters, change counters, watch counters, use holds or once, list groups, delete groups by prefix, remove all contributions of a user, list, declare or delete rankings, call the server API of the original, find the nodes",
-		identity.RoleAdmin:   "read counters, change counters, watch counters, use holds or once, list groups, delete groups by prefix, remove all contributions of a user, list, declare or delete rankings, call the server API of the original, find the nodes, see the cluster, change the cluster, take a backup, take a profile",
+		identity.RoleService: "read counters, change counters, watch counters, use holds or once, list groups, read timelines, delete groups by prefix, remove all contributions of a user, list, declare or delete rankings, call the server API of the original, find the nodes",
+		identity.RoleAdmin:   "read counters, change counters, watch counters, use holds or once, list groups, read timelines, delete groups by prefix, remove all contributions of a user, list, declare or delete rankings, call the server API of the original, find the nodes, see the cluster, change the cluster, take a backup, take a profile",
 		"":                   "",
 		"root":               "",
 	}

@@ -6,6 +6,7 @@ import { Counters } from './requests/counters.js'
 import { query } from './requests/queries.js'
 import { QUEUED } from './pagequeue/queued.js'
 import { Rankings, contributorsPath, rankingPath } from './requests/rankings.js'
+import { timeline } from './requests/timeline.js'
 import { EVENT } from './constants.js'
 import { liveContribution } from './contribution.js'
 import { perOwner } from './owner.js'
@@ -123,6 +124,14 @@ export class Client {
   /** @type {Counters['groups']} */
   groups(prefix, options) {
     return this.#counters.groups(prefix, options)
+  }
+
+  /**
+   * @param {string} group
+   * @param {import('../types/index.d.ts').TimelineOptions} options
+   */
+  timeline(group, options) {
+    return timeline(this.#calls, group, options)
   }
 
   /** @param {CallOptions} [options] */

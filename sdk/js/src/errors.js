@@ -29,6 +29,7 @@ const NUMBERS = new Map([
  * @property {string} [key] the counter that would be out of bounds
  * @property {number | bigint} [value] its current value
  * @property {string} [expires] when it expires
+ * @property {Date} [earliest] the time from which a timeline is available
  * @property {number} [serverTimeMs]
  * @property {string} [param]
  * @property {number} [operation]
@@ -39,7 +40,7 @@ const NUMBERS = new Map([
  */
 
 // An error lacks those of these fields that have no value.
-const OPTIONAL_FIELDS = /** @type {const} */ (['status', 'revision', 'group', 'key', 'value', 'expires', 'serverTimeMs', 'param', 'operation', 'requestId', 'idempotencyKey', 'retryAfterMs'])
+const OPTIONAL_FIELDS = /** @type {const} */ (['status', 'revision', 'group', 'key', 'value', 'expires', 'earliest', 'serverTimeMs', 'param', 'operation', 'requestId', 'idempotencyKey', 'retryAfterMs'])
 
 /**
  * `code` is a number of the original SDK. `reason` is an error code of docs/reference/errors.md, or one of

@@ -490,6 +490,58 @@ export interface LoggedChange {
   expired?: true
 }
 
+export interface TimelineOptions extends CallOptions {
+  /** When the first step begins: a time, or a duration before the cluster's time, such as `'1h'`. */
+  since: Date | string
+  /** The end of the range, which is not part of it. The default is the cluster's time. */
+  until?: Date | string
+  /** Whole seconds, such as `'10s'`. The default is `'1m'`. A timeline can have 1,500 steps. */
+  step?: string
+  /** The default is all counters. */
+  keys?: readonly string[]
+  /** How many of the range's newest changes to return, up to 1,000. */
+  changes?: number
+}
+
+export interface Timeline {
+  group: string
+  revision: number
+  since: Date
+  until: Date
+  stepMs: number
+  /** The counters that exist now, or have changed since `since`. */
+  counters: Record<string, CounterTimeline>
+  /** The number of changes in the range. */
+  changeCount: number
+  /** As many as the option `changes` asks for, newest first. */
+  changes: Omit<LoggedChange, 'cursor' | 'amount'>[]
+}
+
+/** The past of one counter. While a counter does not exist, its value is 0. */
+export interface CounterTimeline {
+  /**
+   * The value at `since`. It is null if the first change after that is a set or a delete, whose old
+   * value is unknown. The points then begin with the step of that change.
+   */
+  start: Int64 | null
+  /** The greatest `high`, or null if there are no points. */
+  peak: Int64 | null
+  points: TimelinePoint[]
+}
+
+export interface TimelinePoint {
+  /** When the step begins. */
+  time: Date
+  /** The value at the end of the step. */
+  value: Int64
+  /** The highest value at the start of the step, or after any write in it. */
+  high: Int64
+  /** The sum of the increases. Sets and deletes do not count. */
+  added: Int64
+  /** The sum of the decreases. */
+  removed: Int64
+}
+
 /** The counters of a group, in the first page of a consumer that has no start. */
 export type GroupState = { type: 'reset'; group: string; counters: Record<string, Int64>; revision: number }
   & { [Field in Exclude<keyof LoggedChange, 'type' | 'group' | 'revision'>]?: undefined }
@@ -756,6 +808,11 @@ export interface Chat {
    * user can have 20 operations, and a service 1,000.
    */
   batch<const Operations extends readonly (Operation | Requirement)[]>(operations: Operations, options?: ChangeOptions): Promise<BatchResults<Operations>>
+  /**
+   * Reads the past of a group's counters, with their peaks: `tally.timeline('live:1', { since: '1h' })`.
+   * It is for services and admins. Its default `timeout` is 50 seconds longer than that of other calls.
+   */
+  timeline(group: string, options: TimelineOptions): Promise<Timeline>
   /** Lists the holds of a group: `for await (const { hold, key, value } of tally.holds('show'))`. */
   holds(group: string, options?: CallOptions): AsyncGenerator<Hold, void, void>
   /** Reads one hold on each of its counters. If it does not exist, the reason of the error is `hold_not_found`. */
@@ -931,6 +988,8 @@ export interface TallyError extends Error {
   status?: number
   /** The log index at which the state machine refused the change. */
   revision?: number
+  /** With `position_too_old` of `timeline`: the earliest `since` that the history covers. */
+  earliest?: Date
   /** The group whose state has caused the refusal of a change, as with `out_of_bounds`. */
   group?: string
   /** With `out_of_bounds`: the counter, and its current value. */

@@ -7,13 +7,14 @@ import math
 import os
 import random
 from collections.abc import Callable, Mapping, Sequence
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlencode
 
 from ._call import Call
 from ._cluster import Cluster
-from ._encode import TTL, encode, ttl_text, with_ttl_as_text
+from ._encode import TTL, Moment, encode, time_text, ttl_text, with_ttl_as_text
 from ._errors import JSON, EndpointError, Refused
 from ._node import Node
 from ._trust import Trust
@@ -24,6 +25,8 @@ ATTEMPT_TIMEOUT_MAX = 5.0
 WAIT_MS = (5_000, 10_000)
 # The most holds that a node returns in one response.
 HOLDS_PAGE_MAX = 1000
+# How many seconds a node may read its history for a timeline.
+TIMELINE_TIMEOUT = 50
 
 
 class API:
@@ -87,11 +90,35 @@ class API:
         call.parts = len(reads)
         return call
 
-    def call(self, path: str, content: JSON | None, wait: float = 0) -> Call:
+    def timeline(
+        self,
+        group: str,
+        since: Moment,
+        until: Moment | None,
+        step: str | timedelta | None,
+        keys: Sequence[str] | None,
+        changes: int,
+    ) -> Call:
+        if not isinstance(group, str):  # the URL would turn None into the group "None"
+            raise TypeError(f"a group's ID must be a string, not {group!r}")
+        if keys is not None and (isinstance(keys, str) or not keys or not all(isinstance(key, str) for key in keys)):
+            raise TypeError(f"keys is {keys!r}; pass a list of one or more strings, or leave it out")
+        query: JSON = {"group": group, "since": time_text(since, "since")}
+        optional = {
+            "until": time_text(until, "until"),
+            "step": time_text(step, "step"),
+            "key": keys and list(dict.fromkeys(keys)),
+            "changes": changes or None,
+        }
+        query.update((name, value) for name, value in optional.items() if value is not None)
+        path = "/v1/groups/-/timeline?" + urlencode(query, doseq=True, quote_via=quote)
+        return self.call(path, None, extra=TIMELINE_TIMEOUT)
+
+    def call(self, path: str, content: JSON | None, wait: float = 0, extra: float = 0) -> Call:
         if self.closed and not wait:  # a watch that has started just ends
             raise RuntimeError("the client is closed; create a new one")
         body = None if content is None else encode(content)
-        return Call(self.cluster, self._get_token, self._timeout, path, body, wait)
+        return Call(self.cluster, self._get_token, self._timeout, path, body, wait, extra)
 
     def _write(self, operations: list[object], idempotency_key: str | None) -> Call:
         call = self.call("/v1/batch", {"operations": operations})

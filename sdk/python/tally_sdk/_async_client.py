@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 from ._api import (
@@ -14,9 +15,9 @@ from ._api import (
     was_deleted,
 )
 from ._dispatcher import Dispatcher, named_holds
-from ._encode import TTL
+from ._encode import TTL, Moment
 from ._errors import JSON
-from ._sharing import ALONE, POLLS, QUERIES, QUERY_PARTS_MAX, READS, WRITES
+from ._sharing import ALONE, POLLS, QUERIES, QUERY_PARTS_MAX, READS, TIMELINES, WRITES
 from ._stop import Stopped
 
 if TYPE_CHECKING:  # type checkers include this module; Python has Self only since 3.11
@@ -128,6 +129,19 @@ class AsyncClient:
         while not pages.complete:
             pages.add(await self._dispatcher.run(pages.next_call(), ALONE))
         return pages.holds
+
+    async def timeline(
+        self,
+        group: str,
+        since: Moment,
+        *,
+        until: Moment | None = None,
+        step: str | timedelta | None = None,
+        keys: Sequence[str] | None = None,
+        changes: int = 0,
+    ) -> JSON:
+        """Works as Client.timeline does."""
+        return await self._dispatcher.run(self._api.timeline(group, since, until, step, keys, changes), TIMELINES)
 
     async def watch(self, *groups: str, cursor: str | None = None) -> AsyncGenerator[JSON, None]:
         """Yields the same events as Client.watch. To end it, leave the loop or cancel its task."""

@@ -9,13 +9,14 @@ from ._errors import JSON, is_temporary
 
 # The reasons of an SSLError when the server responds in plain text.
 NO_TLS_REASONS = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")
-# The list in each route's response. It tells a node's response from that of another web server.
-LIST_FIELDS = {
-    "/v1/batch": "results",
-    "/v1/bulk": "results",
-    "/v1/query": "results",
-    "/v1/watch": "events",
-    "/v1/groups/-/holds": "holds",
+# A field of each route's response, with its type. It tells a node's response from that of another web server.
+TYPICAL_FIELDS = {
+    "/v1/batch": ("results", list),
+    "/v1/bulk": ("results", list),
+    "/v1/query": ("results", list),
+    "/v1/watch": ("events", list),
+    "/v1/groups/-/holds": ("holds", list),
+    "/v1/groups/-/timeline": ("stepMs", int),
 }
 
 
@@ -58,7 +59,8 @@ def not_connected(url: str, reason: object, cause: BaseException | None) -> Atte
 
 def interpret(url: str, path: str, status: int, headers: Mapping[str, str], data: bytes) -> Attempt:
     body = parse_object(data)
-    if status == 200 and isinstance(body.get(LIST_FIELDS[path.partition("?")[0]]), list):
+    field, kind = TYPICAL_FIELDS[path.partition("?")[0]]
+    if status == 200 and isinstance(body.get(field), kind):
         attempt = Attempt(body=body, status=status)
     elif status >= 400 and is_problem(body):
         attempt = refusal(url, status, body)

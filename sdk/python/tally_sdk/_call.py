@@ -30,12 +30,21 @@ log = logging.getLogger("tally_sdk")
 class Call:
     """A POST of body, or a GET if body is None. wait is how many seconds a node may hold a running watch's poll.
 
+    extra is how many seconds longer than usual a node may work on the call.
+
     For each attempt, a client calls authorize and sends the request. If either fails, it calls
     retry, and pauses for as long as that says.
     """
 
     def __init__(
-        self, cluster: Cluster, token: Callable[[], str], timeout: float, path: str, body: bytes | None, wait: float = 0
+        self,
+        cluster: Cluster,
+        token: Callable[[], str],
+        timeout: float,
+        path: str,
+        body: bytes | None,
+        wait: float = 0,
+        extra: float = 0,
     ) -> None:
         self.path = path
         self.body = body
@@ -45,7 +54,8 @@ class Call:
         self.token = ""  # of the next attempt
         self._cluster = cluster
         self._get_token = token
-        self._timeout = timeout
+        self._timeout = timeout + extra
+        self._extra = extra
         self._keys_created = 0
         self._uncertain = False  # an attempt with this key may have been applied
         self._start(_clock.now())
@@ -79,7 +89,7 @@ class Call:
         return None
 
     def attempt_timeout(self) -> float:
-        return max(min(self._cluster.attempt_timeout + self.wait, self.deadline - _clock.now()), 0.01)
+        return max(min(self._cluster.attempt_timeout + self.wait + self._extra, self.deadline - _clock.now()), 0.01)
 
     def retry(self, node: Node, attempt: Attempt) -> float:
         """Returns the seconds until the attempt after a failed one, or raises the call's final error."""

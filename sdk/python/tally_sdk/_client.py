@@ -3,6 +3,7 @@
 import contextlib
 import os
 from collections.abc import Callable, Generator, Mapping, Sequence
+from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 from . import _clock
@@ -17,7 +18,7 @@ from ._api import (
 )
 from ._attempt import Attempt
 from ._call import Call
-from ._encode import TTL
+from ._encode import TTL, Moment
 from ._errors import JSON
 from ._node import Node
 from ._stop import Stop, Stopped
@@ -137,6 +138,23 @@ class Client:
         while not pages.complete:
             pages.add(self._run(pages.next_call()))
         return pages.holds
+
+    def timeline(
+        self,
+        group: str,
+        since: Moment,
+        *,
+        until: Moment | None = None,
+        step: str | timedelta | None = None,
+        keys: Sequence[str] | None = None,
+        changes: int = 0,
+    ) -> JSON:
+        """Returns the past of a group's counters, as the response of GET /v1/groups/{group}/timeline.
+
+        since and until are each a datetime with a time zone, a timedelta before the cluster's time, or a
+        string of the HTTP API such as "1h". The call can take 50 seconds longer than the client's timeout.
+        """
+        return self._run(self._api.timeline(group, since, until, step, keys, changes))
 
     def watch(self, *groups: str, cursor: str | None = None) -> Generator[JSON, None, None]:
         """Yields the events of groups in order, and resumes on another node if one fails.

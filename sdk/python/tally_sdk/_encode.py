@@ -8,6 +8,7 @@ from typing import Any
 from ._errors import JSON
 
 TTL = str | timedelta | datetime
+Moment = str | timedelta | datetime  # a time, or how long ago it was
 TTL_FIELDS = ("ttl", "ttlIfNone")
 MILLISECOND = timedelta(milliseconds=1)
 # isinstance recognizes a dict much faster than a Mapping.
@@ -41,10 +42,15 @@ def with_ttl_as_text(operation: object) -> object:
 
 
 def ttl_text(ttl: object) -> object:
-    if isinstance(ttl, timedelta):
-        return f"{ttl // MILLISECOND}ms"
-    if not isinstance(ttl, datetime):
-        return ttl
-    if ttl.utcoffset() is None:
-        raise ValueError(f"the TTL {ttl} has no time zone; pass a datetime with tzinfo, such as timezone.utc")
-    return ttl.isoformat()
+    return time_text(ttl, "the TTL")
+
+
+def time_text(value: object, what: str) -> object:
+    """Returns a time or a duration as the HTTP API spells it. Anything else is left for the cluster to refuse."""
+    if isinstance(value, timedelta):
+        return f"{value // MILLISECOND}ms"
+    if not isinstance(value, datetime):
+        return value
+    if value.utcoffset() is None:
+        raise ValueError(f"{what} {value} has no time zone; pass a datetime with tzinfo, such as timezone.utc")
+    return value.isoformat()

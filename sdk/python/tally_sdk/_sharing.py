@@ -31,6 +31,7 @@ WRITES = Form(calls_max=256, requests_max=16)  # in bulk requests
 READS = Form(calls_max=100, requests_max=16)  # of one part each, in queries; a user's query can have 100 parts
 QUERIES = Form(calls_max=READS.calls_max // QUERY_PARTS_MAX, requests_max=32)
 ALONE = Form(calls_max=1, requests_max=256)
+TIMELINES = Form(calls_max=1, requests_max=1000)  # which share a scan only if they reach the node together
 POLLS = Form(calls_max=1, requests_max=sys.maxsize)  # of watches, which must not wait for each other
 
 

@@ -20,6 +20,7 @@ from unittest import mock
 
 import test_client
 import test_holds
+import test_timeline
 import test_watch
 from scripted import (
     FORBIDDEN,
@@ -138,6 +139,10 @@ class Configuration(ThroughAsyncClient, VirtualTime, test_client.Configuration):
         node = self.node(SUCCESS)
         client = AsyncClient(node.url)
         in_child(lambda: self.assertEqual(outcome(Blocking(client)), 1))
+
+
+class Timeline(ThroughAsyncClient, VirtualTime, test_timeline.Timeline):
+    pass
 
 
 class Holds(ThroughAsyncClient, VirtualTime, test_holds.Holds):

@@ -91,9 +91,9 @@ export class Caller {
     while (!scope.aborted) {
       const key = attempts.begin()
       /** @type {Attempt} */
-      const attempt = { request, headers: identity.headers, key, scope, timeoutMs: this.#attemptMs, isRetry: attempts.isRetry, visit: undefined }
+      const attempt = { request, headers: identity.headers, key, scope, timeoutMs: this.#attemptMs + (request.extraMs ?? 0), isRetry: attempts.isRetry, visit: undefined }
       try {
-        if (!this.#dispatcher) return await sendAlone(attempt, this.#endpoints)
+        if (!this.#dispatcher || request.extraMs) return await sendAlone(attempt, this.#endpoints)
         const reply = await this.#dispatcher.send(attempt)
         if (reply !== undefined) return reply
         if (begun.othersServed()) attempts.crowdedOut()

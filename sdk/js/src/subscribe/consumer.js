@@ -1,12 +1,11 @@
 // Reads every change of a prefix from a stored position: docs/using/watches.md.
 
 import { TallyError, givenUp, notReady } from '../errors.js'
-import { decodeInt64 } from '../int64.js'
 import { checkNoOthers, checkOptions, checkPrefix, checkTimeout } from '../parameters.js'
 import { monotonicMs } from '../platform.js'
 import { encodeQuery } from '../portable.js'
 import { Scope } from '../scope.js'
-import { isWatchReply } from './events.js'
+import { decodeChange, isWatchReply } from './events.js'
 import { nextPollHeaders, splitPages } from './pagesize.js'
 import { PrefixWatch } from './prefix.js'
 import { Subscription } from './subscription.js'
@@ -194,12 +193,6 @@ function decodeChanges({ cursor, events }) {
     count = events[i + 1]?.revision === event.revision ? count + 1 : 0
     return { ...decodeChange(event), cursor: count > 0 ? `${event.revision - 1}${cluster}+${count}` : `${event.revision}${cluster}` }
   })
-}
-
-/** @param {any} event */
-function decodeChange({ timeMs, ...event }) {
-  for (const name of ['value', 'delta', 'amount']) if (name in event) event[name] = decodeInt64(event[name])
-  return { ...event, time: new Date(timeMs) }
 }
 
 /**

@@ -49,6 +49,12 @@ export function compare(before, after) {
   return [...changed.map((key) => ({ key, value: after[key] })), ...deleted.map((key) => ({ key, value: undefined }))]
 }
 
+/** @param {any} event */
+export function decodeChange({ timeMs, ...event }) {
+  for (const name of ['value', 'delta', 'amount']) if (name in event) event[name] = decodeInt64(event[name])
+  return { ...event, time: new Date(timeMs) }
+}
+
 /** @param {any} reply */
 export function isWatchReply(reply) {
   return typeof reply?.cursor === 'string' && Array.isArray(reply.events)

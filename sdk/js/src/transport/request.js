@@ -18,6 +18,7 @@ import { corsAdvice } from './cors.js'
  * @property {boolean} [cacheable] caches may keep the reply
  * @property {import('../calls/caller.js').Journal} [journal] stores the change for the next page
  * @property {boolean} [inBulk] the batch may share a bulk with other calls
+ * @property {number} [extraMs] how much longer than usual the node may take; such a read waits in no queue, and uses no socket
  * @property {number} [calls] how many reads it combines
  * @property {(refusal: TallyError) => Promise<any>} [handOver] completes a patient call at the rate limit together with others, or returns false
  * @property {() => Partial<Request>} [single] returns what replaces the batch if it is sent alone
@@ -126,7 +127,7 @@ export async function open(endpoint, request, headers, scope, keepalive) {
  */
 async function exchange(endpoint, request, headers, scope, keepalive) {
   const overHTTP = () => fetchResponse(endpoint, request, headers, scope, keepalive)
-  const response = endpoint.socket?.trySend(request, headers, scope)
+  const response = !request.extraMs && endpoint.socket?.trySend(request, headers, scope)
   if (!response) return overHTTP()
   try {
     return await scope.wait(response)
@@ -326,13 +327,13 @@ export function parseProblem(text, retryAfterMs) {
  * @param {number} [retryAfterMs]
  */
 export function decodeProblem(problem, retryAfterMs) {
-  const { type, code, detail, title, status, errorCode, definite, revision, key, value, expires, serverTimeMs, param, operation, requestId } = problem ?? {}
+  const { type, code, detail, title, status, errorCode, definite, revision, key, value, expires, earliest, serverTimeMs, param, operation, requestId } = problem ?? {}
   if (typeof code !== 'string' || type !== `urn:tally:error:${code}` || typeof status !== 'number') return undefined
   // A refusal stays definite, even if the engine cannot represent its value.
   const hasValue = value !== undefined && (HAS_BIGINT || Number.isSafeInteger(Number(value)))
   const error = new TallyError(code, detail ?? title ?? code, {
     code: errorCode, status, definite: definite === true, revision, key, expires, serverTimeMs, param, operation, requestId, retryAfterMs,
-    value: hasValue ? decodeInt64(value) : undefined,
+    value: hasValue ? decodeInt64(value) : undefined, earliest: earliest && new Date(earliest),
   })
   // It is not enumerable, so that it stays out of logs.
   if (problem.credentialsHash) Object.defineProperty(error, 'credentialsHash', { value: problem.credentialsHash })
