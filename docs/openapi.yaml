@@ -758,6 +758,18 @@ paths:
         with that value as `cursor`, even if nothing was removed. The request is safe to retry, so it accepts no
         idempotency key.
       parameters:
+        - name: key
+          in: query
+          description: >-
+            Remove only the contributions to counters with this key. Repeat the parameter for several keys. Every later
+            page must name the same keys, or it fails with `invalid_request`.
+          style: form
+          explode: true
+          schema:
+            type: array
+            maxItems: 100
+            uniqueItems: true
+            items: {$ref: "#/components/schemas/Key"}
         - $ref: "#/components/parameters/Cursor"
       responses:
         "200":

@@ -2,6 +2,11 @@ package httpapi
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
 
 	"tally/counter"
 	"tally/httpapi/internal/encode"
@@ -58,12 +63,32 @@ func (c *call) withdrawAll() *counter.Error {
 	if err != nil {
 		return err
 	}
-	page, err := c.handler.service.WithdrawAll(c.r.Context(), &c.caller, c.user, after)
+	filter := filterOfCursor(c.query.keys)
+	if after != "" {
+		var isSame bool
+		if after, isSame = strings.CutPrefix(after, filter); !isSame || strings.HasPrefix(after, filterMark) {
+			return counter.Errorf(counter.InvalidRequest, `the cursor belongs to a request with other keys; repeat the same "key" parameters on every page`).WithParam("cursor")
+		}
+	}
+	page, err := c.handler.service.WithdrawAll(c.r.Context(), &c.caller, c.user, c.query.keys, after)
 	if err != nil {
 		return err
 	}
 	c.out = opjson.AppendString(append(c.out, `{"user":`...), c.user)
 	c.out = opjson.AppendNumberField(c.out, "withdrawn", len(page.Names))
-	c.out = append(encode.AppendNext(c.out, page.More, page.Cursor), "}\n"...)
+	c.out = append(encode.AppendNext(c.out, page.More, filter+page.Cursor), "}\n"...)
 	return c.replyJSON()
+}
+
+// filterMark begins the cursor of a removal that names keys. It sorts after every counter, so a node
+// that takes such a cursor for a plain one finds nothing to remove.
+const filterMark = "\xff\xff"
+
+// filterOfCursor returns the text with which the cursors of a removal begin. It ties them to the keys,
+// because a later page that forgot the keys would remove all other contributions.
+func filterOfCursor(keys []string) string {
+	if len(keys) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s%016x", filterMark, xxhash.Sum64(fmt.Appendf(nil, "%q", slices.Sorted(slices.Values(keys)))))
 }

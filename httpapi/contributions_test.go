@@ -113,6 +113,32 @@ func TestListAndWithdrawAllInSteps(t *testing.T) {
 	})
 }
 
+func TestWithdrawAllOfSomeKeys(t *testing.T) {
+	onFollower(t, func(a *api, c *clustertest.Cluster) {
+		var operations []string
+		for i := range 400 {
+			operations = append(operations, fmt.Sprintf(`{"op":"contribute","group":"g%d","user":"bot","counters":{"gifts":2,"hearts":9,"likes":1}}`, i))
+		}
+		if got := c.Leader().Do("POST", "/v1/batch", `{"operations":[`+strings.Join(operations, ",")+`]}`); !got.OK() {
+			a.t.Fatal(got)
+		}
+		const bot = "/v1/contributions/bot?"
+		unfiltered := a.get(bot + "limit=1").page().Next
+		first := a.do("DELETE", bot+"key=hearts&key=likes", "").page()
+		for _, query := range []string{"cursor=" + first.Next, "key=hearts&cursor=" + first.Next, "key=gifts&key=hearts&key=likes&cursor=" + first.Next, "key=gifts&cursor=" + unfiltered} {
+			a.do("DELETE", bot+query, "").problem(counter.InvalidRequest)
+		}
+		a.do("DELETE", bot+"key=", "").problem(counter.InvalidKey)
+		a.get(bot + "cursor=" + first.Next).like(`{"user":"bot","contributions":[]}`) // as a plain cursor, it is past the end
+		rest := a.do("DELETE", bot+"key=likes&key=hearts&cursor="+first.Next, "").page()
+		if first.Withdrawn+rest.Withdrawn != 800 || rest.Next != "" {
+			a.t.Errorf("the steps are %+v and %+v", first, rest)
+		}
+		a.get("/v1/groups/g7/counters/gifts").has(200, 2)
+		a.do("DELETE", bot, "").like(`{"user":"bot","withdrawn":400}`)
+	})
+}
+
 func TestBadInputOfContributionsAndRankings(t *testing.T) {
 	const ranking, batch = "/v1/rankings/rooms", "/v1/batch"
 	operation := func(text string) string { return `{"operations":[{"group":"g",` + text + `}]}` }

@@ -107,7 +107,7 @@ func routes() []route {
 		{name: "increaseContribution", method: POST, path: share + "/increase", action: identity.WriteCounters, class: mutates, body: optionalBody, query: q("int64"), handle: changeGroup(counter.IncreaseContribution)},
 		{name: "withdraw", method: DELETE, path: share, action: identity.WriteCounters, class: mutates, query: q("int64"), handle: changeGroup(counter.Withdraw)},
 		{name: "listContributions", method: GET, path: "/v1/contributions/:user", action: identity.ListGroups, class: reads, query: q("limit", "cursor", "int64"), handle: (*call).listContributions},
-		{name: "withdrawAll", method: DELETE, path: "/v1/contributions/:user", action: identity.RemoveUser, class: administers, query: q("cursor"), handle: (*call).withdrawAll},
+		{name: "withdrawAll", method: DELETE, path: "/v1/contributions/:user", action: identity.RemoveUser, class: administers, query: q("key", "cursor"), handle: (*call).withdrawAll},
 
 		{name: "createGuest", method: POST, path: "/v1/guests", action: anyone, class: reads, handle: (*call).createGuest},
 

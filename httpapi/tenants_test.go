@@ -94,13 +94,15 @@ func TestPresenceFollowsEveryOptionOfItsRule(t *testing.T) {
 func TestGuestsAtACrowdedAddressAreCountedWithALongerTTL(t *testing.T) {
 	const rooms = 20
 	onSite(t, 1, func(*server.Config) {}, func(t *testing.T, s site) {
-		s.setRules(`[{who: [guests], groups: ["*"], may: [read, contribute], max: 1}]`)
 		granted := map[string]int{}
-		enter := func(ttl string) {
+		setTTL := func(ttl string) {
+			s.setRules(`[{who: [guests], groups: ["*"], may: [read, contribute], max: 1, ttl: ` + ttl + `}]`)
+		}
+		enter := func() {
 			_, authorization := s.do("POST", "/v1/guests", "").guest()
 			var list []string
 			for i := range rooms {
-				list = append(list, fmt.Sprintf(`{"group":"g%d","present":"viewers","ttl":%q}`, i, ttl))
+				list = append(list, fmt.Sprintf(`{"group":"g%d","present":"viewers"}`, i))
 			}
 			for _, result := range s.do("POST", "/v1/query?wait=0s", reads(list...), "Authorization", authorization).results() {
 				var part struct{ TTL string }
@@ -117,10 +119,12 @@ func TestGuestsAtACrowdedAddressAreCountedWithALongerTTL(t *testing.T) {
 				t.Errorf("got %s, want %d viewers", got.body, want)
 			}
 		}
+		setTTL("1s")
 		for range 75 {
-			enter("1s")
+			enter()
 		}
-		enter("30s")
+		setTTL("30s")
+		enter()
 		if want := map[string]int{"1s": 1333, "10s": 75*rooms - 1333, "30s": rooms}; !maps.Equal(granted, want) {
 			t.Errorf("the presences have the ttls %v, want %v", granted, want)
 		}

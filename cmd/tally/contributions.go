@@ -82,20 +82,22 @@ func (p *program) withdrawCommand() *cobra.Command {
 		Short: "Remove a user's contributions to counters",
 		Long: `Remove a user's contributions to counters of a group, and subtract them from the counters.
 
-With --all, remove the user's contributions to all counters of all groups. This takes several steps. If it
-fails, some may have been removed: run it again to remove the rest.`,
+With --all, remove the user's contributions in all groups: to all counters, or only to those that --key
+names. This takes several steps. If it fails, some may have been removed: run it again to remove the rest.`,
 		Example: `  tally withdraw room ann likes
-  tally withdraw --all ann`,
+  tally withdraw --all ann
+  tally withdraw --all bot --key hearts`,
 		ValidArgsFunction: p.completeGroupUserAndKeys,
 	}
 	all := c.Flags().Bool("all", false, "remove all contributions of the user, in all groups")
+	keys := c.Flags().StringArray("key", nil, "with --all: remove only the contributions to counters with this `key`; can be repeated")
 	once := repeatFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		switch {
 		case *all && len(args) == 1 && !once.given():
-			return p.withdrawAll(c.Context(), args[0])
-		case *all || len(args) < 3:
-			return usagef("name a group, a user and the counters, or use --all USER alone")
+			return p.withdrawAll(c.Context(), args[0], *keys)
+		case *all || len(args) < 3 || len(*keys) > 0:
+			return usagef("name a group, a user and the counters, or use --all USER with no other flag than --key")
 		}
 		operation := counter.Operation{Kind: counter.Withdraw, Group: args[0], Contributor: args[1], Keys: args[2:]}
 		return p.changeContributions(args[1], 0, func(calls *client.Client) (counter.Result, error) {
@@ -105,9 +107,9 @@ fails, some may have been removed: run it again to remove the rest.`,
 	return c
 }
 
-func (p *program) withdrawAll(ctx context.Context, user string) error {
+func (p *program) withdrawAll(ctx context.Context, user string, keys []string) error {
 	return p.with(func(calls *client.Client) error {
-		withdrawn, err := calls.WithdrawAll(ctx, user)
+		withdrawn, err := calls.WithdrawAll(ctx, user, keys...)
 		if err != nil {
 			return err
 		}

@@ -22,6 +22,7 @@ const viewerRules = `
   keys: [viewers]
   may: [contribute]
   max: 1
+  ttl: 30s
 - groups: ["` + offer.Room + `"]
   may: [read, watch]
 `

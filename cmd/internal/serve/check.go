@@ -20,7 +20,8 @@ func (p *Program) check(s *settings, flags *pflag.FlagSet) error {
 	config.BucketKeys = BucketKeys(p.Environ)
 	config.Fatal = func(error) {} // no node runs
 	if err := errors.Join(unresolved, validate(config, hclog.New(&hclog.LoggerOptions{Output: p.Stderr}))); err != nil {
-		return UsageError{fmt.Errorf("a node would not start with these settings:\n- %s", strings.ReplaceAll(err.Error(), "\n", "\n- "))}
+		items := strings.NewReplacer("\n ", "\n ", "\n", "\n- ") // an indented line continues its problem
+		return UsageError{fmt.Errorf("a node would not start with these settings:\n- %s", items.Replace(err.Error()))}
 	}
 	fmt.Fprintln(p.Stdout, "The settings are valid.")
 	if config.Identity == server.IdentityJWT && config.UserRulesFile == "" {

@@ -2,14 +2,11 @@ package identity
 
 import (
 	"fmt"
-	"math"
 	"slices"
-
-	"tally/counter"
 )
 
-// This file finds the ways in which one rule of a file defeats another. search_test.go checks on
-// generated files that the accepted ones have none of them.
+// This file and agreement.go find the ways in which one rule of a file defeats another. search_test.go
+// checks on generated files that the accepted ones have none of them.
 
 // conflicts returns what is wrong with the rule at an index, given the other rules of the file.
 func (r *Rules) conflicts(index int) (problems []string) {
@@ -18,49 +15,13 @@ func (r *Rules) conflicts(index int) (problems []string) {
 		other := &r.list[i]
 		problems = append(problems, one.reachesContributions(other), one.exposesGate(other))
 		if i < index {
-			problems = append(problems, one.isOverruledBy(other))
+			problems = append(problems, pair{*other, *one}.problem())
 		}
 		if i != index {
 			problems = append(problems, one.givesAway(other))
 		}
 	}
 	return slices.DeleteFunc(problems, func(problem string) bool { return problem == "" })
-}
-
-// isOverruledBy says how an earlier rule, which decides first, lifts the limits of r. That is allowed
-// only for an exception: a rule that lies wholly inside r, and leaves something for r to decide.
-func (r *rule) isOverruledBy(earlier *rule) string {
-	if r.who&earlier.who == 0 || !r.sharesKeys(earlier) || !r.sharesGroups(earlier) {
-		return ""
-	}
-	for _, verb := range r.may {
-		switch {
-		case !verb.writes() || !slices.Contains(earlier.may, verb):
-		case r.limits(verb) && earlier.contains(r):
-			return fmt.Sprintf("the limits of this rule have no effect on %s, because the rule in line %d decides first; move this rule before it", verb, earlier.line)
-		case verb == Contribute && r.exclusive && !(earlier.exclusive && earlier.hasKeys(r.keys)):
-			return fmt.Sprintf("a user could choose two of this rule's exclusive keys, because the rule in line %d decides first about some of them; move this rule before it, or give the two rules different groups or keys", earlier.line)
-		case earlier.isLooser(r, verb) && !r.contains(earlier):
-			return fmt.Sprintf("the looser rule in line %d decides first about %s for some counters of this rule; move this rule before it, or give the two rules different groups or keys", earlier.line, verb)
-		}
-	}
-	return ""
-}
-
-// limits reports whether the rule puts any limit on a verb that writes.
-func (r *rule) limits(verb Verb) bool {
-	unlimited := rule{max: math.MaxInt64}
-	return unlimited.isLooser(r, verb) || verb == Contribute && r.exclusive
-}
-
-// isLooser reports whether r lacks a limit that other puts on a verb that writes.
-func (r *rule) isLooser(other *rule, verb Verb) bool {
-	if other.while != "" && r.while != other.while {
-		return true
-	}
-	noTTL := counter.Expiry{}
-	return verb.writesAmount() && (r.max > other.max || other.existing && !r.existing || other.keep != 0 && r.keep != other.keep ||
-		other.ttl != noTTL && (r.ttl == noTTL || r.ttl.Ms > other.ttl.Ms))
 }
 
 // reachesContributions says how r lets users change, unintentionally, a total that other builds from
@@ -75,7 +36,7 @@ func (r *rule) reachesContributions(other *rule) string {
 
 // exposesGate says how writer lets users write the counter that r names in "while". writer can be r itself.
 func (r *rule) exposesGate(writer *rule) string {
-	if r.while == "" || !writer.hasKey(r.while) || !slices.ContainsFunc(writer.may, Verb.writes) || !r.sharesGroups(writer) {
+	if r.while == "" || !writer.hasKey(r.while) || !writer.writes() || !r.sharesGroups(writer) {
 		return ""
 	}
 	return fmt.Sprintf("users could open or close a group, because the rule in line %d lets them write the counter %q; give that rule keys without it", writer.line, r.while)
@@ -118,10 +79,14 @@ func (r *Rules) allowsReading(writer *rule) bool {
 
 // contains reports whether r is for all callers, groups and keys of inner.
 func (r *rule) contains(inner *rule) bool {
-	isOutside := func(pattern *groupPattern) bool {
+	return inner.who&^r.who == 0 && (inner.claimed || !r.claimed) && r.hasKeys(inner.keys) && r.hasGroups(inner.groups)
+}
+
+// hasGroups reports whether the rule is for all groups of the patterns.
+func (r *rule) hasGroups(patterns []*groupPattern) bool {
+	return !slices.ContainsFunc(patterns, func(pattern *groupPattern) bool {
 		return !slices.ContainsFunc(r.groups, func(wide *groupPattern) bool { return wide.includes(pattern) })
-	}
-	return inner.who&^r.who == 0 && (inner.claimed || !r.claimed) && r.hasKeys(inner.keys) && !slices.ContainsFunc(inner.groups, isOutside)
+	})
 }
 
 // hasKeys reports whether the rule is for each of the keys, of which nil means all.

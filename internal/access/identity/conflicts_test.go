@@ -16,25 +16,54 @@ func wantRules(t *testing.T, rules, reason string) {
 	}
 }
 
-func TestLooserRuleMustBeAnException(t *testing.T) {
+func TestOnlyAnExceptionMayDiffer(t *testing.T) {
 	const (
-		like   = `; groups: ["live:1*"], keys: [likes], may: [read, contribute], max: 1; who: anyone, groups: ["*"], may: [read]`
-		hidden = "line 2: the limits of this rule have no effect on contribute, because the rule in line 1"
-		looser = "line 2: the looser rule in line 1 decides first about contribute"
+		like    = `; groups: ["live:1*"], keys: [likes], may: [contribute], max: 1; who: anyone, groups: ["*"], may: [read]`
+		differs = "line 2: this rule and the rule in line 1 cover the same counters, but differ in "
 	)
 	for earlier, reason := range map[string]string{
-		`groups: ["*"], max: 5`:                                           hidden,
-		`groups: ["live:1*"], keys: [a, likes], max: 5`:                   hidden,
-		`groups: ["live:1"], max: 5`:                                      looser,
-		`groups: ["live:1", hall], keys: [likes], max: 5`:                 looser,
-		`groups: ["live:1"], keys: [likes], max: 5, who: [guests, users]`: looser,
+		`groups: ["*"], max: 5`:                                           differs + "max; an exception must come first",
+		`groups: ["live:1*"], keys: [a, likes], max: 5`:                   differs + "max; give",
+		`groups: ["live:1"], max: 5`:                                      differs + "max; give",
+		`groups: ["live:1", hall], keys: [likes], max: 5`:                 differs + "max; give",
+		`groups: ["live:1"], keys: [likes], max: 1, claimed: true`:        differs + "claimed;",
+		`groups: ["live:1"], keys: [likes], max: 1, ttl: 5s, while: open`: differs + "while, ttl;",
+		`groups: ["live:1"], keys: [likes], max: 5, who: [guests, users]`: "",
 		`groups: ["live:1"], max: 1`:                                      "",
 		`groups: ["live:*"], keys: [a], max: 5`:                           "",
 		`groups: ["live:12*"], keys: [likes], max: 5`:                     "",
-		`groups: ["live:1*"], keys: [likes], max: 5, claimed: true`:       "",
+		`groups: ["live:*"], keys: [likes], max: 1, claimed: true`:        "",
 		`groups: ["*"], max: 5, who: guests`:                              "",
 	} {
 		wantRules(t, "may: [contribute], "+earlier+like, reason)
+	}
+}
+
+func TestRefusalRewritesBothRules(t *testing.T) {
+	for _, c := range []struct{ rules, want string }{
+		{`groups: ["room:*"], may: [read]; groups: ["room:private:*"], may: [watch], claimed: true`, `
+    - {groups: ["room:*"], may: [read], claimed: true}
+    - {groups: ["room:private:*"], may: [watch], claimed: true}`},
+		{`groups: [g], keys: [likes], may: [read, contribute], max: 1, while: open; who: guests, groups: [g], keys: [likes], may: [read, contribute], max: 1`, `
+    - {groups: ["g"], keys: ["likes"], may: [read, contribute], max: 1, while: "open"}
+    - {groups: ["g"], keys: ["likes"], may: [read, contribute], max: 1, while: "open", who: [guests]}`},
+		{`groups: ["live:*"], may: [set], max: 1, existing: true; groups: ["live:vip"], may: [set], max: 5`, `
+    - {groups: ["live:vip"], may: [set], max: 5, existing: true}
+    - {groups: ["live:*"], may: [set], max: 1, existing: true}`},
+		{`groups: [g], keys: [viewers], may: [contribute], max: 1, ttl: 30s; groups: [g], may: [read, contribute], max: 1`, `
+    - {groups: ["g"], may: [read]}
+    - {groups: ["g"], keys: ["viewers"], may: [contribute], max: 1, ttl: 30s}
+    - {groups: ["g"], keys: ["ANOTHER_KEY"], may: [contribute], max: 1}`},
+		{`groups: [g], keys: [hearts], may: [read, contribute], additive: true, max: 20; groups: [g], keys: [hearts, draft], may: [delete]`, `
+    - {groups: ["g"], keys: ["hearts"], may: [read, contribute], additive: true, max: 20}
+    - {groups: ["g"], keys: ["draft"], may: [delete]}`},
+		{`groups: [g], may: [set], max: 5; groups: [g], may: [set], max: 9`, `
+    - {groups: ["g"], may: [set], max: 5}`},
+	} {
+		_, err := identity.ParseRules([]byte("- {" + strings.ReplaceAll(c.rules, "; ", "}\n- {") + "}"))
+		if err == nil || !strings.HasSuffix(err.Error(), "replace both with:"+c.want) {
+			t.Errorf("%s: got %v, want%s", c.rules, err, c.want)
+		}
 	}
 }
 
@@ -44,8 +73,9 @@ func TestRulesThatDefeatOthers(t *testing.T) {
 		like = `groups: ["live:*"], keys: [likes], may: [read, contribute], max: 1, while: open`
 	)
 	for rules, reason := range map[string]string{
-		`groups: ["poll:1"], keys: [yes], may: [contribute], max: 1; ` + poll:                                   "line 2: a user could choose two",
-		`groups: ["poll:1"], keys: [yes, no, maybe], may: [read, contribute], max: 1, exclusive: true; ` + poll: "",
+		`groups: ["poll:1"], keys: [yes], may: [contribute], max: 1; ` + poll:                                   "line 2: this rule and the rule in line 1 cover the same counters, but differ in exclusive",
+		`groups: ["poll:1"], keys: [yes, no, maybe], may: [read, contribute], max: 1, exclusive: true; ` + poll: "line 2: this rule and the rule in line 1 cover the same counters, but differ in their exclusive keys",
+		`groups: ["poll:1"], keys: [no, yes], may: [contribute], max: 3, exclusive: true; ` + poll:              "",
 
 		like + `; groups: ["live:1"], may: [read, increase], max: 1`:                    "line 1: users could open or close a group, because the rule in line 2",
 		like + `; groups: ["*"], keys: [open], may: [delete], who: guests`:              "line 1: users could open or close a group, because the rule in line 2",

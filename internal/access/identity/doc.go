@@ -24,7 +24,8 @@
 // Permissions (principal.go) lists what each role may do. Principal.CheckGroup (restriction.go)
 // decides whether a caller may do something with a group. The role and the claims must allow it,
 // and for RoleUser also the Rules (rules.go). On a node without rules, a user may do nothing.
-// conflicts.go refuses a file in which one rule defeats another.
+// agreement.go and conflicts.go refuse a file in which one rule defeats another, and suggestions.go
+// writes the rules that errors suggest.
 //
 // A key verifies only one algorithm: a secret HS256, an RSA key RS256 or PS256, an EC key that of
 // its curve, an Ed25519 key EdDSA. The algorithm in a token can only select among the keys. So

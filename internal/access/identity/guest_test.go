@@ -21,8 +21,8 @@ const visitorRules = `
 - {who: [guests], groups: [guests, "own:{sub}"], may: [read]}
 - {who: [users], groups: [users], may: [read]}
 - {groups: [default], may: [read]}
-- {groups: [claps], may: [increase], max: 2}
-- {who: [guests, users], groups: [claps], may: [read, increase], max: 1}
+- {groups: [claps], may: [read, increase], max: 2}
+- {who: [guests], groups: [claps], may: [read, increase], max: 1}
 `
 
 // withGuests returns a verifier that has the same secret for guests and for other tokens.
@@ -75,7 +75,7 @@ func TestRulesSayWhoMay(t *testing.T) {
 		if strings.Join(got, " ") != want {
 			t.Errorf("%q reads %v, want %s", p.User, got, want)
 		}
-		// The first rule for claps hides the limit of the second only from users.
+		// Rules for different callers can have different limits.
 		for amount, allowed := range map[int64]bool{1: p.User != "", 2: p.User == "ann"} {
 			if err := p.CheckOperation(new(change(counter.Increase, "claps", "k", amount))); (err == nil) != allowed {
 				t.Errorf("%q claps %d times: %v", p.User, amount, err)

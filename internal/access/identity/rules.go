@@ -3,7 +3,6 @@ package identity
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -57,6 +56,7 @@ type rule struct {
 	ttl       counter.Expiry
 	exclusive bool
 	existing  bool
+	additive  bool // contributions only grow, and max limits a request instead of a contribution
 	keep      counter.Keep
 	while     string // the key of the gate; "" for none
 }
@@ -98,6 +98,8 @@ func (r *rule) allows(who audience, verb Verb) bool {
 // hasKey reports whether the rule is for a key, which can be allKeys.
 func (r *rule) hasKey(key string) bool { return r.keys == nil || slices.Contains(r.keys, key) }
 
+func (r *rule) writes() bool { return slices.ContainsFunc(r.may, Verb.writes) }
+
 func (v Verb) writes() bool { return v.action() == WriteCounters }
 
 // writesAmount reports whether the verb writes a number that the caller chooses.
@@ -122,96 +124,6 @@ func (p Principal) findRule(verb Verb, groups scope, key string, amount uint64) 
 		}
 	}
 	return nil, p.missingRule(verb, groups, key, amount)
-}
-
-// missingRule returns the error for a request that no rule allows.
-func (p Principal) missingRule(verb Verb, groups scope, key string, amount uint64) *counter.Error {
-	who := cmp.Or(p.visitor, users)
-	for i := range p.rules.list {
-		r := &p.rules.list[i]
-		switch {
-		case verb.writes() && r.while != "" && (key == r.while || key == allKeys) && p.isGranted(r.groups, groups):
-			return insufficient("the rule in line %d of --user-rules-file closes the group with the counter %q, so no rule can let users write it; use a token with role service", r.line, r.while)
-		case !r.allows(who, verb):
-		case verb == Contribute && r.exclusive && r.covers(&p, verb, groups): // a new rule would allow a second vote
-			return insufficient("no rule allows this; if %q is one of the choices, add it to the keys in line %d of --user-rules-file", key, r.line)
-		case r.claimed && !p.claimsGroups() && (r.hasKey(key) || key == allKeys) && p.isGranted(r.groups, groups):
-			return insufficient(`the rule in line %d of --user-rules-file is only for tokens with the claim "groups"; get a token that has it`, r.line)
-		case !r.hasKey(key):
-		default:
-			if err := checkName(r.groups, p.User, groups); err != nil {
-				return err
-			}
-		}
-	}
-	missing := rule{who: who, groups: []*groupPattern{groups.forAnyUser(p.User)}, max: int64(min(max(amount, 1), math.MaxInt64)), claimed: p.claimsGroups()}
-	writer, gate := p.nearestWriter(verb, groups, key)
-	missing.while = gate
-	switch {
-	case writer != nil && !p.IsAnonymous() && writer.who&who == 0:
-		return insufficient(`no rule allows this; the rule in line %d of --user-rules-file is for other callers, so check its "who"`, writer.line)
-	case writer != nil && !p.IsAnonymous():
-		return insufficient("no rule allows this, because it needs the permission %s; the rule in line %d of --user-rules-file gives only %s; send a request that it allows, or change that rule", verb, writer.line, join(writer.may))
-	case !missing.groups[0].isAnchored():
-		return insufficient(`no rule allows this; for a group of one user, choose an ID that begins with fixed text, and add a rule with a pattern such as "user:{sub}" to --user-rules-file`)
-	case p.IsAnonymous():
-		return refuse("no rule allows this without a token; send one, or add to --user-rules-file %s", missing.text(verb, key))
-	case p.rules == noRules && !p.OfProvider && !p.IsVisitor():
-		return insufficient("no rule allows this; use role service for a backend, or start the nodes with a --user-rules-file that has %s", missing.text(verb, key))
-	}
-	return insufficient("no rule allows this; --user-rules-file would need %s", missing.text(verb, key))
-}
-
-// nearestWriter returns the first rule that lets any callers write the counter of a refused write, and the
-// gate of the group. A second rule for that counter would lack the first one's limits, so none is suggested.
-func (p Principal) nearestWriter(verb Verb, groups scope, key string) (writer *rule, gate string) {
-	for i := range p.rules.list {
-		r := &p.rules.list[i]
-		if !verb.writes() || !slices.ContainsFunc(r.may, Verb.writes) || !p.isGranted(r.groups, groups) {
-			continue
-		}
-		if gate = cmp.Or(gate, r.while); writer == nil && r.hasKey(key) {
-			writer = r
-		}
-	}
-	return writer, gate
-}
-
-// forAnyUser returns a pattern for s, with the placeholder where the user's name is a part of the
-// group's ID. A rule with the name itself would give that group to all users.
-func (s scope) forAnyUser(user string) *groupPattern {
-	before, after, found := strings.Cut(s.group, user)
-	isPart := !hasLetterOrDigit(lastCharacter(before) + firstCharacter(after))
-	if found && user != "" && isPart && (after != "" || !s.prefix) {
-		s.group = before + userPlaceholder + after
-	}
-	if s.prefix {
-		s.group += "*"
-	}
-	return newGroupPattern(s.group)
-}
-
-// text returns a missing rule as it is written in the file. People paste it, so it is valid on its own.
-func (r *rule) text(verb Verb, key string) string {
-	text := fmt.Sprintf("groups: [%q]", r.groups[0].text)
-	if key != allKeys {
-		text += fmt.Sprintf(", keys: [%q]", key)
-	}
-	may := []Verb{verb}
-	if verb.showsValue() {
-		may = []Verb{Read, verb}
-	}
-	text += ", may: [" + join(may) + "]"
-	if verb.writesAmount() {
-		text += fmt.Sprintf(", max: %d", r.max)
-	}
-	if r.while != "" {
-		text += fmt.Sprintf(", while: %q", r.while)
-	}
-	if r.claimed { // otherwise the rule would give the group to all users
-		text += ", claimed: true"
-	}
-	return "{" + text + map[audience]string{guests: ", who: [guests]", anonymous: ", who: [anyone]"}[r.who] + "}"
 }
 
 // ruledKeys returns the keys of a group for which the rules allow the verb. The result is shared.
@@ -295,11 +207,14 @@ func (p Principal) findWriter(verb Verb, group, key string, amount uint64, usage
 	return r, nil
 }
 
-// findWriters is findWriter for each of the keys.
-func (p Principal) findWriters(verb Verb, group string, keys []string, usage *Usage) *counter.Error {
+// checkRemoval is findWriter for each of the keys whose counters or contributions a write removes.
+func (p Principal) checkRemoval(verb Verb, group string, keys []string, usage *Usage) *counter.Error {
 	for _, key := range keys {
-		if _, err := p.findWriter(verb, group, key, 0, usage); err != nil {
+		switch r, err := p.findWriter(verb, group, key, 0, usage); {
+		case err != nil:
 			return err
+		case r.additive:
+			return r.onlyIncreases()
 		}
 	}
 	return nil
@@ -330,9 +245,9 @@ func (p Principal) applyRules(o *counter.Operation, usage *Usage) *counter.Error
 	case o.Kind.Info().Contributes:
 		return p.applyToContribution(o, usage)
 	case o.All:
-		return p.findWriters(Delete, o.Group, []string{allKeys}, usage)
+		return p.checkRemoval(Delete, o.Group, []string{allKeys}, usage)
 	case o.Kind == counter.Delete:
-		return p.findWriters(Delete, o.Group, o.Keys, usage)
+		return p.checkRemoval(Delete, o.Group, o.Keys, usage)
 	case o.Kind != counter.Set && o.Kind != counter.Increase && o.Kind != counter.Decrease:
 		return insufficient("no rule can allow %s", o.Kind)
 	}
@@ -380,6 +295,11 @@ func (p Principal) applyToContribution(o *counter.Operation, usage *Usage) *coun
 		switch {
 		case err != nil:
 			return err
+		case r.additive && (o.Kind != counter.IncreaseContribution || one.Value < 0):
+			return r.onlyIncreases()
+		case o.Expiry.Rule != counter.KeepExpiry && r.ttl == counter.Expiry{}:
+			// Otherwise a vote could expire after its poll has closed.
+			return insufficient("the rule in line %d of --user-rules-file has no ttl, so contributions to %q cannot expire; send no ttl, or give that counter a rule with a ttl, as a presence needs", r.line, one.Key)
 		case one.Value < 0 && o.Kind == counter.Contribute:
 			return r.negative(Contribute)
 		case one.Value > r.max:
@@ -391,12 +311,17 @@ func (p Principal) applyToContribution(o *counter.Operation, usage *Usage) *coun
 			return insufficient("the rule in line %d of --user-rules-file does not allow %q together with %q; name one counter in each operation", first.line, o.Counters[0].Key, one.Key)
 		}
 		first = r
+		if r.additive {
+			if total := usage.add(Contribute, o.Group, one.Key, uint64(one.Value)); total > uint64(r.max) {
+				return r.exceeded(total)
+			}
+		}
 	}
 	if first != nil {
 		if err := first.forceKeep(o, o.Keep, 0); err != nil {
 			return err
 		}
-		if o.ContributionMax <= 0 || o.ContributionMax > first.max {
+		if !first.additive && (o.ContributionMax <= 0 || o.ContributionMax > first.max) {
 			o.ContributionMax = first.max
 		}
 		o.Expiry = cmp.Or(first.ttl, o.Expiry)
@@ -405,7 +330,7 @@ func (p Principal) applyToContribution(o *counter.Operation, usage *Usage) *coun
 		}
 	}
 	// Without a rule for these keys, a user could withdraw what a service has booked.
-	if err := p.findWriters(Contribute, o.Group, slices.Concat(o.Keys, o.Exclusive), usage); err != nil {
+	if err := p.checkRemoval(Contribute, o.Group, slices.Concat(o.Keys, o.Exclusive), usage); err != nil {
 		return err
 	}
 	return p.checkShownTotals()
@@ -449,6 +374,10 @@ func effect(kind counter.Kind, operand int64) (Verb, uint64) {
 // exceeded suggests no new rule, because that would lack the other limits of r.
 func (r *rule) exceeded(amount uint64) *counter.Error {
 	return insufficient("the rule in line %d of --user-rules-file allows at most %d; this would need max: %d", r.line, r.max, amount)
+}
+
+func (r *rule) onlyIncreases() *counter.Error {
+	return insufficient("the rule in line %d of --user-rules-file is additive, so users can only increase their contribution; let your backend change or remove it", r.line)
 }
 
 func (r *rule) negative(verb Verb) *counter.Error {

@@ -57,7 +57,8 @@ func wantForbidden(t *testing.T, what any, err *counter.Error, detail string) {
 
 func TestRulesForChanges(t *testing.T) {
 	p := ruled(t, liveRules+`- {groups: ["of:{sub}"], keys: [a], may: [set, decrease], max: 5}
-- {groups: ["of:{sub}"], keys: [a, b], may: [read, set, increase, delete], max: 9223372036854775807}`, nil)
+- {groups: ["of:{sub}"], keys: [a, b], may: [read, increase, delete], max: 9223372036854775807}
+- {groups: ["of:{sub}"], keys: [b], may: [set], max: 9223372036854775807}`, nil)
 	clap := func(value int64) counter.Operation { return change(counter.Increase, "live:1", "claps", value) }
 	own := func(kind counter.Kind, key string, value int64) counter.Operation {
 		return change(kind, "of:ann", key, value)
@@ -89,7 +90,7 @@ func TestRulesForChanges(t *testing.T) {
 		{request{{Kind: counter.Once, Group: "live:1", ID: "a"}, clap(1)}, "may not use holds or once"},
 
 		{request{own(counter.Set, "a", 5), own(counter.Set, "a", 5), own(counter.Set, "b", 6)}, ""},
-		{request{own(counter.Set, "a", 6)}, "line 6"}, // the first rule decides
+		{request{own(counter.Set, "a", 6)}, "line 6"},
 		{request{own(counter.Set, "b", -1)}, "no rule can allow less"},
 		{request{own(counter.Decrease, "a", 5), own(counter.Increase, "a", 9), own(counter.Increase, "a", -1)}, "line 6 of --user-rules-file allows at most 5; this would need max: 6"},
 		{request{own(counter.Increase, "b", math.MaxInt64), own(counter.Decrease, "b", math.MinInt64)}, "max: 18446744073709551615"},
@@ -112,7 +113,8 @@ func TestRulesForChanges(t *testing.T) {
 }
 
 func TestRulesForContributions(t *testing.T) {
-	p := ruled(t, liveRules+`- {groups: [free], keys: [a, b], may: [read, contribute], max: 9223372036854775807, existing: true}`, nil)
+	p := ruled(t, liveRules+`- {groups: [free], keys: [a, b], may: [read, contribute], max: 9223372036854775807, existing: true}
+- {groups: ["live:*"], keys: [hearts], may: [contribute], additive: true, max: 20}`, nil)
 	type operation = counter.Operation
 	give := func(group, key string, value int64, changes ...func(*operation)) operation {
 		o := change(counter.Contribute, group, key, value)
@@ -137,7 +139,8 @@ func TestRulesForContributions(t *testing.T) {
 	}{
 		{give("live:1", "likes", 1), "1  [] false", ""},
 		{give("live:1", "likes", -1, increase, func(o *operation) { o.ContributionMax = 9 }), "1  [] false", ""},
-		{give("live:1", "likes", 1, ttl(counter.ExpireAfter, false), exclusive("viewers")), "1 1h0m0s [viewers] false", ""},
+		{give("live:1", "likes", 1, exclusive("viewers")), "1  [viewers] false", ""},
+		{give("live:1", "hearts", 20, increase), "0  [] false", ""},
 		{give("live:1", "viewers", 1), "1 1m0s [] false", ""},
 		{give("live:1", "viewers", 1, ttl(counter.ExpireNever, false)), "1 1m0s [] false", ""},
 		{give("live:1", "viewers", 1, increase, ttl(counter.ExpireAfter, true)), "1 1m0s [] false", ""},
@@ -149,6 +152,14 @@ func TestRulesForContributions(t *testing.T) {
 		{give("live:1", "likes", 2), "", "line 2 of --user-rules-file allows at most 1; this would need max: 2"},
 		{give("live:1", "likes", 2, increase), "", "max: 2"},
 		{give("poll:1", "maybe", 1), "", `if "maybe" is one of the choices, add it to the keys in line 5`},
+		{give("live:1", "likes", 1, ttl(counter.ExpireAfter, false)), "", "line 2 of --user-rules-file has no ttl"},
+		{give("poll:1", "yes", 1, ttl(counter.ExpireAt, true)), "", "has no ttl"},
+		{give("live:1", "hearts", 1, increase, ttl(counter.ExpireAfter, true)), "", "has no ttl"},
+		{give("live:1", "hearts", 21, increase), "", "max: 21"},
+		{give("live:1", "hearts", -1, increase), "", "line 7 of --user-rules-file is additive"},
+		{give("live:1", "hearts", 1), "", "is additive"},
+		{give("live:1", "hearts", 1, withdraw), "", "is additive"},
+		{give("live:1", "likes", 1, exclusive("hearts")), "", "is additive"},
 		{give("free", "a", -1), "", "no rule can allow less"},
 		{give("live:1", "gifts", 1), "", `keys: ["gifts"], may: [read, contribute], max: 1}`},
 		{give("live:1", "gifts", 1, withdraw), "", `keys: ["gifts"], may: [read, contribute], max: 1}`},
@@ -169,7 +180,7 @@ func TestRulesForContributions(t *testing.T) {
 		bobs := give("live:1", "likes", 1, kind, func(o *operation) { o.Contributor = "bob" })
 		wantForbidden(t, "with rules", p.CheckOperation(&bobs), "only its own")
 		wantForbidden(t, "service", principal(t, jwt.MapClaims{"role": "service"}).CheckOperation(&bobs), "")
-		own := give("live:1", "likes", 1, kind, ttl(counter.ExpireAfter, false))
+		own := give("live:1", "viewers", 1, kind, ttl(counter.ExpireAfter, false))
 		wantForbidden(t, "with the verb", ruled(t, liveRules, jwt.MapClaims{"may": []string{"read", "contribute"}}).CheckOperation(&own), "")
 		wantForbidden(t, "without read", ruled(t, liveRules, jwt.MapClaims{"may": []string{"contribute"}}).CheckOperation(&own), "permission read")
 		wantForbidden(t, "a service without read", principal(t, jwt.MapClaims{"role": "service", "may": []string{"contribute"}}).CheckOperation(&own), "")
@@ -310,6 +321,24 @@ func TestSuggestedRuleAllowsTheRequestAndNoMore(t *testing.T) {
 		wantForbidden(t, suggested, try(suggested, 3), "")
 		wantForbidden(t, suggested, try(suggested, 4), "allows at most 3")
 	}
+}
+
+func TestSuggestedRuleAgreesWithTheFile(t *testing.T) {
+	const file = `- {groups: ["room:*"], may: [read]}
+- {groups: ["room:*"], keys: [hearts], may: [contribute], additive: true, max: 20}
+`
+	forRoom := jwt.MapClaims{"groups": []string{"room:1"}}
+	for want, try := range map[string]func(identity.Principal) *counter.Error{
+		`{groups: ["room:1"], keys: ["claps"], may: [increase], max: 1, claimed: true}`: func(p identity.Principal) *counter.Error {
+			return p.CheckOperation(new(change(counter.Increase, "room:1", "claps", 1)))
+		},
+		`{groups: ["room:1"], may: [watch]}`: func(p identity.Principal) *counter.Error { return p.CheckGroup(identity.Watch, "room:1") },
+	} {
+		wantForbidden(t, want, try(ruled(t, file, forRoom)), want)
+		wantForbidden(t, want, try(ruled(t, file+"- "+want, forRoom)), "")
+	}
+	all := counter.Operation{Kind: counter.Delete, Group: "room:1", All: true}
+	wantForbidden(t, all, ruled(t, file, nil).CheckOperation(&all), "would disagree with the rule in line 2")
 }
 
 // The file would be invalid with such a rule.

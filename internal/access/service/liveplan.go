@@ -85,10 +85,13 @@ func (s *Service) permitPresence(c *Caller, p *query.Part) (*live.Renewal, *coun
 	if gates := usage.Gates(); gates != nil { // one counter has one rule
 		o.Gate = gates[0].Gate
 	}
-	if p.TTL = o.Expiry; p.TTL.Rule != counter.ExpireAfter {
-		return nil, counter.Errorf(counter.InvalidRequest, `presence needs a duration after which a viewer is gone; add "ttl":"30s" to the part, or a ttl to the rule`).WithParam("ttl")
+	switch p.TTL = o.Expiry; {
+	case p.TTL.Rule == counter.ExpireAfter:
+		return o, nil
+	case c.Principal.UnderRules():
+		return nil, counter.Errorf(counter.Forbidden, "presence needs a duration after which a viewer is gone; in --user-rules-file, give the counter %q a rule with a ttl, such as ttl: 30s", p.Key).WithParam("Authorization")
 	}
-	return o, nil
+	return nil, counter.Errorf(counter.InvalidRequest, `presence needs a duration after which a viewer is gone; add "ttl":"30s" to the part`).WithParam("ttl")
 }
 
 // checkAgain returns an error if new rules or a new token change what the caller gets.

@@ -194,21 +194,21 @@ const NARROWING = new Set([
 const DRY_RUN = /dry[_-]?run$|^(is|should)[_-]?(dry|preview|simulate)$/i
 
 /**
- * Checks the options of a call that removes something, and has no options of its own. An ignored
- * one, such as dryRun, would remove more than its caller wants. Others do no harm, and programs pass
- * one object to many calls.
+ * Checks the options of a call that removes something. An ignored option, such as dryRun, would
+ * remove more than its caller wants. Others do no harm, and programs pass one object to many calls.
  *
  * @param {import('../types/index.d.ts').CallOptions | undefined} options
  * @param {string} call
- * @param {string[]} [harmless] names that do not narrow this call
+ * @param {string[]} [harmless] names that do not narrow this call, or that it applies itself
+ * @param {string} [known] its options, for the error
  */
-export function checkRemoval(options, call, harmless = []) {
+export function checkRemoval(options, call, harmless = [], known = 'signal and timeout') {
   for (const [name, value] of Object.entries(checkOptions(options, '{timeout: 5000}'))) {
     // Even `prefix: undefined` shows that the caller expects a limit.
     const [word] = name.split(/(?=[A-Z_-])/)
     const narrows = NARROWING.has(word.toLowerCase()) || (value && DRY_RUN.test(name))
     if (!narrows || harmless.includes(name) || Object.is(value, false)) continue
-    throw TallyError.refused('invalid_request', `${call} has no option ${JSON.stringify(name)}, so nothing was removed; its options are signal and timeout`)
+    throw TallyError.refused('invalid_request', `${call} has no option ${JSON.stringify(name)}, so nothing was removed; its options are ${known}`)
   }
 }
 

@@ -54,6 +54,15 @@ test('withdrawAll follows the steps', async (t) => {
   await assert.rejects(client(t, node).withdrawAll('a/b'), { reason: 'outcome_unknown', definite: false })
 })
 
+test('withdrawAll names its key in every step, and refuses a missing one', async (t) => {
+  const node = await FakeNode.start(t, [json({ user: 'bot', withdrawn: 2, next: 'c' }), json({ user: 'bot', withdrawn: 1 })])
+  const tally = /** @type {any} */ (client(t, node))
+  for (const key of [undefined, '', []]) await assert.rejects(tally.withdrawAll('bot', { key }), { reason: 'invalid_key' })
+  await assert.rejects(tally.withdrawAll('bot', { keys: ['hearts'] }), { message: /its options are key, signal/ })
+  assert.equal(await tally.withdrawAll('bot', { key: 'a&b' }), 3)
+  assert.deepEqual(node.received.map(({ url }) => url), ['/v1/contributions/bot?key=a%26b', '/v1/contributions/bot?key=a%26b&cursor=c'])
+})
+
 test('a declaration without a reply has an unknown outcome', async (t) => {
   const node = await FakeNode.start(t, [], silence)
   const end = new AbortController()

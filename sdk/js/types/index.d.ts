@@ -897,9 +897,9 @@ export interface Chat {
   /**
    * Withdraws all contributions of a user, in steps, and returns their number. It is for services.
    * `timeout` is for each step. After an error, call it again. The number lacks the contributions of
-   * a step whose reply was lost.
+   * a step whose reply was lost. With `key`, it removes only the contributions to counters with that key.
    */
-  withdrawAll(user: string, options?: CallOptions): Promise<number>
+  withdrawAll(user: string, options?: { key?: string } & CallOptions): Promise<number>
 
   /** Returns a page of the ranking of a counter's contributors. */
   contributors(group: string, key: string, options?: PageOptions): Promise<ContributorsPage>

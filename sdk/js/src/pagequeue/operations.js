@@ -93,6 +93,7 @@ function cancelRequest(model) {
   const one = { group, user, counters: { [key]: '1' } }
   const tooHigh = { ...one, max: INT64_MIN }
   const tooLow = { ...one, min: INT64_MAX }
+  if (op === 'increase-contribution') return batchRequest([{ op, ...tooHigh }]) // an additive rule allows nothing else
   if (user !== undefined) return batchRequest([{ op: 'withdraw', group, user, keys: [key] }, { op: 'contribute', ...tooHigh }])
   const lowers = (op === 'decrease') !== (Object.values(counters)[0] < 0)
   return batchRequest([lowers ? { op: 'decrease', ...tooLow } : { op: 'increase', ...tooHigh }])

@@ -103,11 +103,16 @@ export class Contributions {
 
   /**
    * @param {string} user
-   * @param {CallOptions} [options]
+   * @param {{key?: string} & CallOptions} [options]
    */
   async withdrawAll(user, options) {
-    checkRemoval(options, 'withdrawAll')
-    const path = pathWith('/v1/contributions/{user}', { user: userOf({ user }, undefined) })
+    checkRemoval(options, 'withdrawAll', ['key'], 'key, signal and timeout')
+    let path = pathWith('/v1/contributions/{user}', { user: userOf({ user }, undefined) })
+    // `key: undefined` is refused, because a missing key must not remove everything.
+    if (options && 'key' in options) {
+      checkKey(options.key)
+      path = withQuery(path, encodeQuery({ key: String(options.key) }))
+    }
     const accepts = (/** @type {any} */ reply) => reply.user === user && Number.isInteger(reply.withdrawn)
     for (let withdrawn = 0, next = path; ;) {
       const step = await this.#calls.repeatable({ method: 'DELETE', path: next, accepts }, options).catch((error) => {

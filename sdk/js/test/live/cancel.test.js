@@ -15,6 +15,7 @@ const RULES = `
 - {groups: ["up"], keys: [n], may: [read, increase, set], max: 10}
 - {groups: ["down*"], keys: [n], may: [read, decrease, set], max: 10}
 - {groups: ["like*"], keys: [n], may: [read, contribute], max: 10}
+- {groups: ["hearts"], keys: [n], may: [read, contribute], additive: true, max: 5}
 - {groups: ["best"], keys: [n], may: [read, contribute], keep: lowest, max: 1000}
 `
 
@@ -62,4 +63,15 @@ test('a request that arrives after a later change has succeeded changes nothing'
     const { code } = await (await delayed[0]()).json()
     assert.deepEqual([group, code, await tally.get(group)], [group, 'idempotency_key_reused', { n: 7 }])
   }
+
+  // The batch is above the rule's max, and its first attempt is lost, so the page must cancel it before it splits it.
+  let requests = 0
+  const tally = connect(cluster.nodes.n1, {
+    token: sign(SECRET, 'tapper'),
+    timeout: 60_000,
+    fetch: (url, init) => (init.body && requests++ === 0 ? Promise.reject(new TypeError('Failed to fetch')) : fetch(url, init)),
+  })
+  t.after(() => tally.destroy())
+  await Promise.all(Array.from({ length: 20 }, () => tally.increaseContribution('hearts', 'n')))
+  assert.deepEqual(await tally.get('hearts'), { n: 20 })
 })

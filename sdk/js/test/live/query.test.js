@@ -14,8 +14,9 @@ import { Cluster, missingForCluster, skipFor } from './cluster.js'
 
 const SECRET = 'a secret of at least 32 characters'
 const RULES = `
+- {groups: ["live:*"], keys: [pollers], may: [contribute], max: 1, ttl: 6s}
 - {groups: ["live:*"], may: [read, watch, contributors]}
-- {groups: ["live:*"], keys: [viewers], may: [contribute], max: 1}
+- {groups: ["live:*"], keys: [viewers], may: [contribute], max: 1, ttl: 1m}
 `
 
 describe('queries', skipFor(missingForCluster()), () => {
@@ -99,12 +100,12 @@ describe('queries', skipFor(missingForCluster()), () => {
       return delay(200, await fetch(url, init))
     }
     for (let i = 0; i < viewers; i++) {
-      client(t, `poller-${i}`, { watch: 'poll', fetch: distant }).live([{ group, present: 'viewers', ttl: `${ttlMs}ms` }, { group }], () => {})
+      client(t, `poller-${i}`, { watch: 'poll', fetch: distant }).live([{ group, present: 'pollers' }, { group }], () => {})
     }
     let counted = 0
     const like = async () => {
-      const [, { viewers }] = await Promise.all([service.increase(group, 'likes'), service.get(group), delay(50)])
-      counted = Number(viewers ?? 0)
+      const [, { pollers }] = await Promise.all([service.increase(group, 'likes'), service.get(group), delay(50)])
+      counted = Number(pollers ?? 0)
     }
     while (counted < viewers) await like()
     for (const end = performance.now() + ttlMs + 1000; performance.now() < end;) {

@@ -33,7 +33,8 @@ const SECRET = 'a secret of at least 32 characters'
 const RULES = `
 - {who: [anyone], groups: ["*"], may: [read, watch]}
 - {who: [users], groups: ["*"], may: [contributors]}
-- {who: [guests, users], groups: ["*"], may: [contribute], max: 100}
+- {who: [guests, users], groups: ["*"], keys: [likes], may: [contribute], max: 100}
+- {who: [guests, users], groups: ["*"], keys: [viewers, fans], may: [contribute], max: 1, ttl: 90s}
 - {who: [guests, users], groups: ["*"], keys: [n, likes, imported, required, views, draft], may: [increase], max: 100}`
 
 describe('platforms', skipFor(missingForBrowser()), () => {
