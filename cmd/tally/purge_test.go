@@ -54,14 +54,15 @@ func hasSnapshotsAfter(n *launch.Node, revision uint64) bool {
 	})
 }
 
-// TestDocumentedPurge follows "Purge a name from the nodes" in docs/using/contributions.md.
+// TestDocumentedPurge follows "Purge a name from the nodes" in docs/operating/security.md.
 func TestDocumentedPurge(t *testing.T) {
 	need.Slow(t)
-	page, err := os.ReadFile("../../docs/using/contributions.md")
+	page, err := os.ReadFile("../../docs/operating/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocks := regexp.MustCompile("(?ms)^   ```\\w+\n(.*?)^   ```").FindAllStringSubmatch(string(page), -1)
+	_, steps, _ := strings.Cut(string(page), "### Purge a name from the nodes")
+	blocks := regexp.MustCompile("(?ms)^   ```\\w+\n(.*?)^   ```").FindAllStringSubmatch(steps, -1)
 	if len(blocks) != 3 {
 		t.Fatalf("the steps have %d blocks, want 3", len(blocks))
 	}
