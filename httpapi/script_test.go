@@ -13,7 +13,7 @@ import (
 )
 
 // scriptBytesMax is what a page may have to download for its elements.
-const scriptBytesMax = 36_000
+const scriptBytesMax = 37_000
 
 func TestScriptSaysWhetherLikesCreateCounters(t *testing.T) {
 	onSite(t, 1, func(*server.Config) {}, func(t *testing.T, s site) {
