@@ -1,7 +1,7 @@
 // Configures the site's search, so that a topic leads to its guide, and a name to its definition.
 //
-// A name is an error code, a flag, a metric or a header. The index has an extra term, "§" and the
-// name, for the section of the reference that defines it. A query that is only a name asks for that term.
+// A name is an error code, a flag, a metric or a header. Each definition in the reference is an entry
+// of the index, with the term "§" and the name. A query that is only a name asks for that term.
 //
 // VitePress sends the functions in miniSearch to the browser as text. Those that run for a query can
 // therefore use nothing outside themselves.
@@ -21,7 +21,7 @@ export function search(index) {
     _render(/** @type {string} */ source, /** @type {Record<string, any>} */ env, /** @type {import('vitepress').MarkdownRenderer} */ markdown) {
       const html = markdown.render(source, env)
       if (env.frontmatter?.search === false) return ''
-      return env.relativePath.startsWith('docs/reference/') ? markDefinitions(html) : html
+      return addDefinitions(html)
     },
     miniSearch: {
       options: {
@@ -53,16 +53,21 @@ function topicsOfPages(index) {
 }
 
 /**
- * Adds the term for each name that begins a table row or a list item. A plain word, such as
- * "forbidden", is a name only in a table of codes, because "revision" or "key" is also a topic. Such
- * a table has the term several times, so that it ranks above other tables with the same name.
+ * Ends each section with a heading for each of its definitions, because VitePress indexes only what
+ * has a heading. The heading has the name and the first sentence of its meaning. A table of codes has
+ * the term several times, so that it ranks above other tables with the same name.
  *
  * @param {string} html
  */
-function markDefinitions(html) {
-  return html
-    .replace(/<th>code<\/th>.*?<\/table>/gs, (table) => table.replace(/<tr>\s*<td><code[^>]*>(\w+)(?=<)/g, '$& §$1 §$1'))
-    .replace(/(?:<tr>\s*<td>|<li>)<code[^>]*>(?:-\w, )?(\w*[_-][\w-]+)/g, (start, name) => `${start} §${name.replace(/^--(?=.*-)/, '')} §${name}`)
+function addDefinitions(html) {
+  return html.split(/(?=<h\d )/).map((section) => {
+    const definitions = [...section.matchAll(/<(tr|li) id="(name\.([\w-]+)[^"]*)">(.*?)<\/\1>/gs)].map(([, , id, name, content]) => {
+      const meaning = content.replace(/^.*<td[^>]*>|^.*?<\/code>:?/s, '').replace(/<[^>]*>/g, '').replace(/\s+/g, ' ').trim().split(/(?<=\.) /)[0]
+      const terms = ` §${name.replace(/^--(?=.*-)/, '')} §${name}`.repeat(content.includes('data-column="code"') ? 3 : 1)
+      return `<h6>${name}: ${meaning}<a href="#${id}"></a></h6>${terms}\n`
+    })
+    return section + definitions.join('')
+  }).join('')
 }
 
 /** Splits text into words. A name such as not_leader is a term both as a whole and in parts. @param {string} text */
@@ -102,7 +107,7 @@ function processTerm(term) {
  * @param {string} id @param {string} term
  */
 function boostDocument(id, term) {
-  if (term.startsWith('§')) return 100
+  if (id.includes('#name.')) return term.startsWith('§') ? 100 : 0 // its section has the other words
   if (/internals|decisions|ARCHITECTURE|CHANGELOG|CONTRIBUTING|OLD-VERSIONS|^\/(bench|examples)\/|\/http\/|-yaml|^\/docs\/#/.test(id)) return 0.3
   return id.includes('/reference/') ? 0.4 : 1
 }

@@ -104,19 +104,17 @@ test('the first hit of the search', async (t) => {
     assert.deepEqual(wrong, [])
   })
 
-  await t.test('for an error code is the table of codes', () => {
+  await t.test('for an error code is its row in the table of codes', () => {
     const table = readFileSync(new URL('../reference/errors.md', import.meta.url), 'utf8') // a Go test keeps it complete
     const codes = [...table.matchAll(/^\| `(\w+)` \| \d{3} /gm)].map(([, code]) => code)
-    assert.deepEqual(misses(codes, (hit) => hit === '/docs/reference/errors.html#codes'), [])
+    assert.deepEqual(misses(codes, (hit, code) => hit === `/docs/reference/errors.html#name.${code}`), [])
   })
 
-  await t.test('for a flag is a section that defines it', () => {
-    const definitions = (/** @type {string} */ html) => [...html.matchAll(/<(?:li|td)><code>(?:-\w, )?(--[\w-]+)/g)].map(([, flag]) => flag)
-    const flags = new Set(definitions(built('docs/reference/cli.html')))
+  await t.test('for a flag is its definition', () => {
+    const flags = new Set([...built('docs/reference/cli.html').matchAll(/<(?:li|td)[^>]*><code>(?:-\w, )?(--[\w-]+)/g)].map(([, flag]) => flag))
     assert.deepEqual(misses([...flags], (hit, flag) => {
-      const [file, anchor] = hit.split('#')
-      const section = file.endsWith('.html') && built(file).split(/<h\d /).find((text) => text.startsWith(`id="${anchor}"`))
-      return definitions(section || '').includes(flag)
+      const [file, anchor = ''] = hit.split('#')
+      return anchor.split('.')[1] === flag && built(file).includes(`id="${anchor}"`)
     }), [])
   })
 })
@@ -156,6 +154,22 @@ test('on a phone, without other hosts', async (t) => {
     for (const [query, file] of Object.entries(hits)) {
       await page.locator('#localsearch-input').fill(query)
       await page.locator(`.results li:first-child a[href*="/${file}.html"]`).waitFor()
+    }
+  })
+
+  await t.test('the search leads to a name and its meaning, and both are on the screen', async () => {
+    for (const name of ['hold_confirmed', 'forbidden', '--data-dir', 'tally_http_requests_total']) {
+      await open('')
+      await page.getByRole('button', { name: 'Search' }).click()
+      await page.locator('#localsearch-input').fill(name)
+      const hit = page.locator('.results li:first-child a', { hasText: `${name}: ` })
+      if (name === 'hold_confirmed') assert.match(await hit.innerText(), /hold_confirmed: A hold with this ID was confirmed/)
+      await hit.click()
+      await page.waitForFunction((name) => {
+        const definition = document.querySelector('.target')
+        const boxes = [definition, ...definition?.children ?? []].map((element) => element?.getBoundingClientRect())
+        return definition?.textContent.includes(name) && boxes.every(({ top, right, bottom }) => top >= 0 && right <= innerWidth && bottom <= innerHeight)
+      }, name)
     }
   })
 

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { defineConfig } from 'vitepress'
 import { parse } from 'yaml'
+import { anchorDefinitions } from '../definitions.js'
 import { slugify } from '../reference.js'
 import { search } from '../search.js'
 import { markSessions } from '../sessions.js'
@@ -24,6 +25,7 @@ export default defineConfig({
     config(markdown) {
       // Vue would evaluate {{ }} in inline code.
       markdown.renderer.rules.code_inline = (tokens, i) => `<code v-pre>${markdown.utils.escapeHtml(tokens[i].content)}</code>`
+      anchorDefinitions(markdown)
       markSessions(markdown)
       wrapJSON(markdown)
     },
