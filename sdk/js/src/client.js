@@ -9,6 +9,7 @@ import { Rankings, contributorsPath, rankingPath } from './requests/rankings.js'
 import { timeline } from './requests/timeline.js'
 import { EVENT } from './constants.js'
 import { liveContribution } from './contribution.js'
+import { WARN } from './names.js'
 import { perOwner } from './owner.js'
 import { checkCallback, checkGroup, checkKey, checkOptions } from './parameters.js'
 import { inWorkers } from './platform.js'
@@ -67,6 +68,11 @@ export class Client {
   /** For the hooks. */
   get [QUEUED]() {
     return this.#session.queued
+  }
+
+  /** @param {string} text from the hooks, for the log */
+  [WARN](text) {
+    this.#session.warn(text)
   }
 
   // --- counters ---

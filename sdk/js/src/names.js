@@ -21,3 +21,5 @@ export const TYPES = Object.freeze({
 
 /** Marks the options of a click in a hook, so that it joins the queue even outside a page. The hooks are another bundle. */
 export const CLICK = Symbol.for('tally.click')
+/** The method of a client with which the hooks write to its log. */
+export const WARN = Symbol.for('tally.warn')

@@ -3,7 +3,7 @@
 
 import { ZERO, toExact } from './int64.js'
 import { QUEUED, SETTLED, amountOf } from './pagequeue/queued.js'
-import { CLICK } from './names.js'
+import { CLICK, WARN } from './names.js'
 import { monotonicMs } from './platform.js'
 import { hasOwn } from './portable.js'
 import { Unseen } from './unseen.js'
@@ -212,15 +212,18 @@ class Store {
     const { group, keys, mine } = /** @type {{group: string, keys: string[], mine?: boolean}} */ (this.#part)
     this.#leaveQueue?.()
     this.#queued = undefined
-    if (mine) this.#leaveQueue = this.#queue.follow(group, keys[0], (value) => this.#showQueued(value))
+    if (mine) this.#leaveQueue = this.#queue.follow(group, keys[0], (value, refusal) => this.#showQueued(value, refusal))
   }
 
-  /** @param {Int64 | undefined} value stays until a read has its outcome, as that of a click does */
-  #showQueued(value) {
+  /**
+   * @param {Int64 | undefined} value stays until a read has its outcome, as that of a click does
+   * @param {unknown} [refusal] of the stored click that has just left the queue
+   */
+  #showQueued(value, refusal) {
     this.#queued = value
     this.#behind ||= value === undefined
     if (this.#calling) return
-    if (value === undefined) this.#settled = this.#showOutcome(Promise.resolve())
+    if (value === undefined) this.#settled = this.#showOutcome(refusal ? Promise.reject(refusal) : Promise.resolve())
     else this.#update({ wanted: value, refusal: undefined })
   }
 
@@ -305,10 +308,22 @@ class Store {
   #update(change) {
     if (change.result) this.#creditIncreases(change.result)
     const next = { ...this.state, ...change }
+    this.#warn(next.error, this.state.error)
+    this.#warn(next.refusal, this.state.refusal)
     // A contribution that is being set may replace the increases of it.
     const ownAdded = next.wanted === undefined ? this.#increases?.own.sum ?? ZERO : ZERO
     this.state = { ...next, ownAdded, added: ownAdded + (this.#increases?.plain.sum ?? ZERO) }
     for (const listener of this.listeners) listener()
+  }
+
+  /**
+   * Logs each new problem, because few components show their error. The elements have their own log.
+   *
+   * @param {TallyError | undefined} problem
+   * @param {TallyError | undefined} earlier
+   */
+  #warn(problem, earlier) {
+    if (problem && problem.message !== earlier?.message) Reflect.get(this.#tally, WARN)?.call(this.#tally, `${JSON.stringify(this.#part)}: ${problem.message}`)
   }
 
   /** @param {any} result */

@@ -1,9 +1,10 @@
 import { CounterElement } from './counter.js'
 
-// The padding makes the button at least 24 pixels high, for fingers. The margin takes it back, so that
-// the button needs no more room than a line of text.
+// The button is at least 24 pixels high, for fingers. It stays inside the element, because in a list
+// it would otherwise receive the taps on its neighbor.
 const STYLE = `
-  button { display: inline-flex; align-items: baseline; gap: .3em; padding: 4px 0; margin: -4px 0; border: 0; background: none; color: inherit; font: inherit; cursor: pointer }
+  :host { line-height: max(24px, 1em) }
+  button { display: inline-flex; align-items: baseline; gap: .3em; padding: 0; margin: 0; border: 0; background: none; color: inherit; font: inherit; cursor: pointer }
   button:disabled { display: none }
   [part~=icon] { width: 1em; height: 1em; align-self: center; fill: none; stroke: currentColor; stroke-width: 2 }
   [part~=pressed] [part~=icon] { fill: currentColor }`

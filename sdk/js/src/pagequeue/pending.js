@@ -61,6 +61,8 @@ export class Pending {
   #call
   #renewals = 0
   #succeeded = false
+  /** @type {unknown} */
+  #failure
   #sinceMs = monotonicMs()
 
   /**
@@ -100,6 +102,11 @@ export class Pending {
   /** True if this page knows that it was applied. */
   get succeeded() {
     return this.#succeeded
+  }
+
+  /** The error that has ended it. Without a call, this is the only way for a page to learn of it. */
+  get failure() {
+    return this.#failure
   }
 
   get gone() {
@@ -299,6 +306,7 @@ export class Pending {
 
   /** @param {unknown} [error] for its call */
   finish(error) {
+    this.#failure = error
     if (error) this.reject(error)
     if (this.#saved) outbox.remove(this.item.id)
     this.#state = 'done'

@@ -6,7 +6,7 @@ import { hasOwn } from '../portable.js'
 /**
  * @typedef {import('../../types/index.d.ts').Int64} Int64
  * @typedef {import('./operations.js').Operation} Operation
- * @typedef {{item: {operations: Operation[], madeMs: number, unsent?: boolean}, isLeftover: boolean, succeeded?: boolean}} Change stays current, even after it has left the queue
+ * @typedef {{item: {operations: Operation[], madeMs: number, unsent?: boolean}, isLeftover: boolean, succeeded?: boolean, failure?: unknown}} Change stays current, even after it has left the queue
  */
 
 // The hooks are another bundle, so these symbols are global.
@@ -46,26 +46,29 @@ export class Queued {
    *
    * @param {string} group
    * @param {string} key
-   * @param {(value: Int64 | undefined) => void} changed
+   * @param {(value: Int64 | undefined, failure?: unknown) => void} changed also receives the error of the last change
    * @returns {() => void} ends the reports
    */
   follow(group, key, changed) {
     /** @type {Int64 | undefined} */
     let reported
+    /** @type {Change | undefined} */
+    let newest
     return this.subscribe((changes) => {
       let begun = reported !== undefined
       let last
-      for (const { item, isLeftover } of changes) {
-        for (const operation of item.operations) {
+      for (const change of changes) {
+        for (const operation of change.item.operations) {
           const value = contributionOf(operation, group, key)
           if (value === undefined) continue
-          begun ||= isLeftover
+          begun ||= change.isLeftover
           last = value
+          newest = change
         }
       }
       if (!begun || last === reported) return
       reported = last
-      changed(last)
+      changed(last, newest?.failure)
     })
   }
 }

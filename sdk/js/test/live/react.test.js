@@ -8,6 +8,7 @@ import http from 'node:http'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { connect } from '../../src/index.js'
+import { until } from '../fakenode.js'
 import { launch, missingForBrowser } from './chromium.js'
 import { skipFor } from './cluster.js'
 import { codeIn, startManualsNode } from './manual.js'
@@ -43,6 +44,9 @@ async function serve(t, contents) {
   t.after(() => site.close().closeAllConnections())
   return `http://localhost:${/** @type {import('node:net').AddressInfo} */ (site.address()).port}/`
 }
+
+/** @type {(page: import('playwright-core').Page, pattern: RegExp) => Promise<unknown>} */
+const warning = (page, pattern) => page.waitForEvent('console', (message) => pattern.test(message.text()))
 
 test('the like button of the manual', skipFor(missingForBrowser()), async (t) => {
   const [like] = codeIn('docs/using/tutorial.md', 'jsx', '3. Create the page')
@@ -81,11 +85,31 @@ test('the like button of the manual', skipFor(missingForBrowser()), async (t) =>
   assert.deepEqual(await service.get('post:1'), { likes: 1 })
 
   // The node refuses this like, because the second post has no counter.
-  await click(ann, 1)
+  await Promise.all([warning(ann, /^tally: .*post:2.*the group has no counter/), click(ann, 1)])
   await ann.waitForFunction('seen[1].length === 3')
   assert.deepEqual(await ann.evaluate('seen'), [['♡ 0', '♥ 1', '♥ 2', '♡ 1'], ['♡ 0', '♥ 1', '♡ 0']])
   assert.deepEqual(await bob.evaluate('seen'), [['♡ 0', '♡ 1', '♥ 2', '♥ 1'], ['♡ 0']])
   await shows(await open(second), '♥ 1')
+
+  await t.test('every hook writes its refusal to the console, once', async (t) => {
+    const page = await first.newPage()
+    /** @type {string[]} */
+    const warnings = []
+    page.on('console', (message) => message.text().startsWith('tally:') && warnings.push(message.text()))
+    await page.goto(await serve(t, `${like.replace('http://127.0.0.1:8001', node.url)}
+      import { StrictMode } from 'react'
+      import { createRoot } from 'react-dom/client'
+      import { useContributors, useCounter, useRanking } from 'tally-sdk/react'
+      function Others() {
+        const hooks = [useCounter(tally, 'article:2', 'views'), useContributors(tally, 'article:3', 'likes'), useRanking(tally, 'missing')]
+        return hooks.every(({ error }) => error) && 'refused'
+      }
+      createRoot(document.querySelector('main')).render(<StrictMode><Like post="article:1" /><Like post="article:1" /><Others /></StrictMode>)`))
+    await page.getByText('refused').waitFor()
+    await until(() => warnings.length >= 4)
+    assert.deepEqual(warnings.map((text) => /article:\d|missing/.exec(text)?.[0]).sort(), ['article:1', 'article:2', 'article:3', 'missing'])
+    assert.match(warnings.find((text) => text.includes('article:1')) ?? '', /no rule allows this/)
+  })
 
   await t.test('a liked post shows no heart and takes no tap until it is loaded', async () => {
     const page = await second.newPage()
