@@ -2,10 +2,13 @@
 // For everything else the page calls Tally.
 
 import { timingSafeEqual } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { sign, signature } from '../token.js'
 import { ANSWERS, GIFTS, STREAMS, minuteOf, walletOf } from './page/catalog.js'
 
 const WELCOME_COINS = 300
+const WELCOME_TIMEOUT_MS = 300_000
+const SIGN_IN_WAIT_MS = 1000
 
 /**
  * Opens or reopens a stream. Its counters expire together, with everyone's likes, votes and gifts.
@@ -70,7 +73,10 @@ export function backend(tally, secret, endpoints) {
       // Persian, Indic scripts and emoji need the zero-width joiner and non-joiner.
       if (/(?!\p{Join_Control})\p{C}/u.test(name)) throw new RangeError('Enter a name without invisible control characters.')
       // A real backend adds coins after a payment, with the payment's ID.
-      await tally.increase(walletOf(name), 'coins', { value: WELCOME_COINS, once: 'welcome' }).catch(ignoreRepeat)
+      const welcome = tally.increase(walletOf(name), 'coins', { value: WELCOME_COINS, once: 'welcome', timeout: WELCOME_TIMEOUT_MS })
+        .catch(ignoreRepeat).catch((error) => console.warn(`the coins of ${name}: ${error.message}`))
+      // During an outage, the user signs in anyway, and the coins follow.
+      await Promise.race([welcome, sleep(SIGN_IN_WAIT_MS)])
       return { token: sign(secret, name), endpoints, now: Date.now() }
     },
 

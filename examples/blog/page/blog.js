@@ -7,7 +7,7 @@ import * as view from './view.js'
 
 // Reading needs no token. The first view or like makes this browser a guest.
 const tally = connect(ENDPOINTS, { guest: true })
-tally.on('netStateChange', ({ data }) => view.showProblem(data.state === 'connected' ? '' : 'Likes and views are not available right now. The page keeps trying.'))
+tally.on('netStateChange', ({ data }) => view.showProblem('connection', data.state === 'connected' ? '' : 'Likes and views are not available right now. The page keeps trying.'))
 
 // The client puts all live queries on one connection. The text of an error is for you, not for visitors.
 for (const { group } of POSTS) {

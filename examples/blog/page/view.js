@@ -46,9 +46,8 @@ export function showLike(group, { counter, value, pending, error }) {
   find('.likes', button).textContent = counter === undefined ? '' : format(counter)
   button.disabled = counter === undefined
   button.ariaPressed = String(value > 0)
-  if (error) console.error(error)
   if (pending) return void clicked.add(group)
-  if (clicked.has(group)) showProblem(error ? 'Your click was not saved. Please try again later.' : '')
+  if (clicked.has(group)) showProblem(group, error ? 'Your click was not saved. Please try again later.' : '')
   clicked.delete(group)
 }
 
@@ -82,9 +81,16 @@ export function showMostLiked(entries) {
   find('#no-likes').hidden = liked.length > 0
 }
 
-/** @param {string} text */
-export function showProblem(text) {
-  find('#problem').textContent = text
+/** @type {Map<string, string>} by subject, so that a saved click does not hide the failure of another */
+const problems = new Map()
+
+/**
+ * @param {string} subject
+ * @param {string} text is empty when the problem is over
+ */
+export function showProblem(subject, text) {
+  problems.set(subject, text)
+  find('#problem').textContent = [...new Set(problems.values())].filter(Boolean).join(' ')
 }
 
 /**

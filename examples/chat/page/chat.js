@@ -5,6 +5,7 @@ import TIM from '../../../sdk/js/src/index.js'
 const groupID = '@TGS#aRoom'
 const key = 'likes'
 const LOG_LINES_MAX = 20
+const RETRY_MS = 1000
 
 /** @type {(id: string) => any} */
 const $ = (id) => document.getElementById(id)
@@ -19,13 +20,10 @@ const leftBehind = Number(sessionStorage.getItem('waiting'))
 sessionStorage.removeItem('waiting')
 if (leftBehind > 0) showProblem(`Calls that were waiting when you left, and may not have been saved: ${leftBehind}`)
 
-enter().catch((error) => {
-  console.error(error)
-  $('status').textContent = 'The room is not available right now. Please reload the page.'
-})
+await enter()
 
 async function enter() {
-  const { userID, userSig, endpoints } = await (await fetch('sign-in', { method: 'POST', body: '{}' })).json()
+  const { userID, userSig, endpoints } = await keepTrying(async () => (await fetch('sign-in', { method: 'POST', body: '{}' })).json())
   const tim = TIM.create({ SDKAppID: 0, endpoints })
   await tim.login({ userID, userSig })
 
@@ -45,10 +43,11 @@ async function enter() {
     showConnection()
   })
   for (const type of ['offline', 'online']) addEventListener(type, showConnection)
-  await tim.joinGroup({ groupID })
+  await keepTrying(() => tim.joinGroup({ groupID }))
 
   const get = async () => (await tim.getGroupCounters({ groupID, keyList: [key] })).data.counters[key] ?? 0
-  const first = await get()
+  const first = await keepTrying(get)
+  showOutage(false)
   if (!updated) $('likes').textContent = first // otherwise the event may be newer
 
   onClick('get', get)
@@ -57,6 +56,24 @@ async function enter() {
   onClick('decrease', async (value) => (await tim.decreaseGroupCounter({ groupID, key, value })).data.value)
   document.querySelector('fieldset')?.removeAttribute('disabled')
   countWaiting(0)
+}
+
+/**
+ * Repeats a step of entering the room until it succeeds. These steps change no counter.
+ *
+ * @template T
+ * @param {() => Promise<T>} step
+ */
+async function keepTrying(step) {
+  for (;;) {
+    try {
+      return await step()
+    } catch (error) {
+      console.error(error)
+      showOutage(true)
+      await new Promise((resolve) => setTimeout(resolve, RETRY_MS))
+    }
+  }
 }
 
 /**

@@ -1,7 +1,7 @@
 // Delivers gifts to the backend. Each tap is saved in the browser until the backend has answered,
 // so that it survives a stall, a reload and a closed tab. Its ID makes every further attempt safe.
 
-import { InputError } from './view.js'
+import { InputError } from './notices.js'
 
 const RETRY_MS = 1000
 // Nobody expects to pay for a tap much later. This must be less than the ttl of the backend's `once`.

@@ -3,6 +3,7 @@
 import { connect } from '../../../sdk/js/src/index.js'
 import { ANSWERS, STREAMS, minuteOf, walletOf } from './catalog.js'
 import { deliverGifts } from './gifts.js'
+import * as notices from './notices.js'
 import { detectOutages } from './outage.js'
 import * as view from './view.js'
 
@@ -43,19 +44,21 @@ function follow() {
     { ranking: 'busiest', limit: 5 },
     { group: stream, present: 'viewers' }, // a user counts once, however many tabs it has
     ...Array.from({ length: 60 + AHEAD }, (_, i) => ({ group: minuteOf(stream, now() + (i - 59) * MINUTE) })),
-  ], (results, changed) => {
+  ], (results) => {
     const [all, givers, myRank, wallet, busiest, , ...minutes] = results
     numbersArrived()
     // When the counters have expired, "open" is missing too, and the rules refuse the user's presence.
     if (all.counters && !('likes' in all.counters)) return view.showExpired()
-    for (const { error } of changed.map((i) => results[i])) if (error) view.showError(error, 'Some numbers are not available right now.')
+    const { error } = results.find((/** @type {{error?: Error}} */ result) => result.error) ?? {}
+    if (error) notices.show('numbers', error, 'Some numbers are not available right now.')
+    else notices.clear('numbers')
     if (!all.error) view.showCounters(all.counters)
     if (!wallet.error) view.showWallet(wallet.counters.coins)
     if (!givers.error) view.showGivers(givers, myRank.entries?.[0])
     if (!busiest.error) view.showBusiest(busiest, stream)
     chart = new Map(minutes.map((/** @type {any} */ { group, counters }) => [group, Number(counters?.likes ?? 0)]))
     drawChart()
-  }, { failed: (error) => view.showError(error, 'The numbers have stopped. Please reload the page.') })
+  }, { failed: (error) => notices.show('numbers', error, 'The numbers have stopped. Please reload the page.') })
 }
 let [stop, begun] = [follow(), now()]
 setInterval(() => {
@@ -76,6 +79,6 @@ view.onGift((gift) => give(stream, gift))
 async function callBackend(path, body) {
   const reply = await fetch(path, { method: 'POST', body: JSON.stringify(body), signal: AbortSignal.timeout(BACKEND_TIMEOUT_MS) })
   // With 400, the backend tells the visitor what to correct.
-  if (!reply.ok) throw new (reply.status === 400 ? view.InputError : Error)(await reply.text())
+  if (!reply.ok) throw new (reply.status === 400 ? notices.InputError : Error)(await reply.text())
   return reply.json()
 }

@@ -1,6 +1,7 @@
 // Draws the page. Names become text, never HTML.
 
 import { ANSWERS, GIFTS, STREAMS } from './catalog.js'
+import * as notices from './notices.js'
 
 /**
  * @typedef {import('../../../sdk/js/types/index.d.ts').ContributorsPage} ContributorsPage
@@ -8,11 +9,8 @@ import { ANSWERS, GIFTS, STREAMS } from './catalog.js'
  * @typedef {import('../../../sdk/js/types/index.d.ts').ShownContribution} ShownContribution
  */
 
-const PROBLEM_MS = 10_000
+const RETRY_MS = 1000
 const HEARTS_MAX = 12
-
-/** The only error whose text is written for visitors. That of others is for the developer. */
-export class InputError extends Error {}
 
 /** @type {(selector: string, within?: ParentNode) => HTMLElement} */
 const $ = (selector, within = document) => /** @type {HTMLElement} */ (within.querySelector(selector))
@@ -46,7 +44,6 @@ for (const [id, row] of streams) {
 $('#bars').append(...Array.from({ length: 60 }, () => document.createElement('i')))
 
 let user = ''
-let problemTimer = 0
 /** @type {number | undefined} */
 let likes
 /** @type {boolean | undefined} whether the stream takes likes, votes and gifts; undefined until its counters have arrived */
@@ -59,7 +56,8 @@ let lastVote
 let lastLike
 
 /**
- * Asks for a name until the backend accepts one. A tab remembers its name.
+ * Asks for a name until the backend accepts one. A tab remembers its name, and keeps it while the
+ * backend is unavailable.
  *
  * @template T
  * @param {(name: string) => Promise<T>} call
@@ -67,7 +65,7 @@ let lastLike
  */
 export async function signIn(call) {
   const dialog = /** @type {HTMLDialogElement} */ ($('dialog'))
-  for (let name = sessionStorage.getItem('name'); ; name = null) {
+  for (let name = sessionStorage.getItem('name'); ;) {
     if (!name) {
       dialog.showModal()
       await new Promise((resolve) => dialog.addEventListener('close', resolve, { once: true }))
@@ -76,10 +74,17 @@ export async function signIn(call) {
     try {
       const session = await call(name)
       sessionStorage.setItem('name', (user = name))
+      showOutage(false)
       $('#me').replaceChildren(avatar(name), name)
       return session
     } catch (error) {
-      $('[role=alert]', dialog).textContent = explain(error, 'You could not be signed in. Please try again later.')
+      $('[role=alert]', dialog).textContent = notices.explain(error, '')
+      if (error instanceof notices.InputError) {
+        name = null
+      } else {
+        showOutage(true)
+        await new Promise((resolve) => setTimeout(resolve, RETRY_MS))
+      }
     }
   }
 }
@@ -96,20 +101,6 @@ function avatar(name) {
 export function showStream(id) {
   document.title = $('h1').textContent = STREAMS.get(id) ?? ''
   $('#player > svg').dataset.scene = id
-}
-
-/** @param {string} text */
-function showProblem(text) {
-  clearTimeout(problemTimer)
-  $('#problem').textContent = text
-}
-
-/**
- * @param {unknown} error
- * @param {string} text
- */
-export function showError(error, text) {
-  showProblem(explain(error, text))
 }
 
 /** @param {boolean} isOpen */
@@ -129,20 +120,9 @@ export function showExpired() {
 
 /** A like or a vote also needs the user's earlier one to be known. */
 function enableButtons() {
-  $('#like').toggleAttribute('disabled', !open || !lastLike)
+  $('#like').toggleAttribute('disabled', !open || lastLike?.counter === undefined)
   for (const [key, button] of answers) button.toggleAttribute('disabled', !open || votes.get(key)?.counter === undefined)
   for (const button of gifts.values()) button.toggleAttribute('disabled', !open)
-}
-
-/**
- * Returns what a visitor reads about an error, and logs the error itself.
- *
- * @param {unknown} error
- * @param {string} text
- */
-function explain(error, text) {
-  console.error(error)
-  return error instanceof InputError ? error.message : text
 }
 
 /** @param {Record<string, number | bigint>} counters */
@@ -173,7 +153,7 @@ export function showCounters(counters) {
  * @param {ShownContribution} vote
  */
 export function showVote(answer, vote) {
-  if (answer === lastVote) reportTakenBack(votes.get(answer), vote)
+  if (answer === (lastVote ?? answer)) reportTakenBack('vote', votes.get(answer), vote)
   votes.set(answer, vote)
   // Until the cluster has a new vote, the user still contributes to the earlier answer.
   const pending = [...votes.keys()].filter((key) => votes.get(key)?.pending)
@@ -188,24 +168,25 @@ export function showVote(answer, vote) {
 
 /** @param {ShownContribution} like */
 export function showLike(like) {
+  reportTakenBack('like', lastLike, like)
+  lastLike = like
   if (like.counter === undefined) return
   $('#like').ariaPressed = String(like.value > 0)
   $('#likes').textContent = format(like.counter)
-  reportTakenBack(lastLike, like)
-  lastLike = like
   enableButtons()
 }
 
 /**
  * While a click is pending, the client still sends it, whatever its error says.
  *
+ * @param {'like' | 'vote'} subject
  * @param {ShownContribution | undefined} before
  * @param {ShownContribution} now
  */
-function reportTakenBack(before, { pending, error }) {
+function reportTakenBack(subject, before, { pending, error }) {
   if (!before?.pending || pending || !error) return
   const ended = error.reason === 'group_closed'
-  showBriefly(error, ended ? 'The stream has ended, so your like or vote was not counted.' : 'Your like or vote was not saved, and has been taken back. Please try again.')
+  notices.showBriefly(subject, error, ended ? `The stream has ended, so your ${subject} was not counted.` : `Your ${subject} was not saved, and has been taken back. Please try again.`)
 }
 
 /** @param {number | bigint} [coins] */
@@ -263,7 +244,7 @@ export function showMinutes(minutes) {
 /** @param {() => unknown} toggle */
 export function onLike(toggle) {
   $('#like').onclick = () => {
-    showProblem('')
+    notices.clear('like')
     toggle()
   }
 }
@@ -274,7 +255,7 @@ export function onLike(toggle) {
  */
 export function onVote(answer, vote) {
   answers.get(answer)?.addEventListener('click', () => {
-    showProblem('')
+    notices.clear('vote')
     lastVote = answer
     vote()
   })
@@ -293,14 +274,5 @@ export function showWaitingGifts(waiting) {
 
 /** @param {unknown} error */
 export function showFailedGift(error) {
-  showBriefly(error, 'Your gift may not have been sent. Check your coins before you send it again.')
-}
-
-/**
- * @param {unknown} error
- * @param {string} text
- */
-function showBriefly(error, text) {
-  showError(error, text)
-  problemTimer = window.setTimeout(() => showProblem(''), PROBLEM_MS)
+  notices.showBriefly('gift', error, 'Your gift may not have been sent. Check your coins before you send it again.')
 }

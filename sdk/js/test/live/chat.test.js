@@ -57,6 +57,24 @@ test('the chat room shows each call in two windows, and counts 40 fast taps', sk
     assert.deepEqual([dialogs, await bob.locator('#problems').textContent()], [['beforeunload'], ''])
   })
 
+  await t.test('a page that is opened during an outage enters the room afterwards', async (t) => {
+    const thaw = (await starting).freeze()
+    t.after(thaw)
+    const page = await browser.newPage()
+    t.after(() => page.close())
+    page.on('pageerror', (error) => assert.fail(error))
+    await page.clock.install()
+    await page.route('**/sign-in', (route) => route.abort(), { times: 1 })
+    await Promise.all([page.waitForEvent('websocket'), page.goto(url)])
+    await Promise.all([page.waitForEvent('console', (message) => message.text().includes('could not be watched in time')), page.clock.fastForward(20_000)])
+    await page.getByText('The page keeps trying.').waitFor()
+
+    thaw()
+    await page.getByRole('button', { name: 'Set' }).click()
+    await page.getByRole('heading', { name: 'Likes: 1', exact: true }).waitFor()
+    await page.getByText('The page keeps trying.').waitFor({ state: 'detached' })
+  })
+
   await t.test('a page that is online says so too if no node answers', async () => {
     await (await starting).stop()
     await ann.getByText('the number may be old').waitFor()

@@ -1,7 +1,11 @@
 // Runs an example as its README says.
 
+import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { globSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import os from 'node:os'
+import path from 'node:path'
 import readline from 'node:readline'
 import { root } from './cluster.js'
 
@@ -11,8 +15,9 @@ import { root } from './cluster.js'
  */
 export async function startExample(name, ...options) {
   const environment = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('TALLY_')))
-  const child = spawn(process.execPath, [`examples/${name}/start.js`, '--port=0', ...options], { cwd: root, env: environment, stdio: ['pipe', 'pipe', 'inherit'] })
-  const ended = once(child, 'exit')
+  const directory = mkdtempSync(path.join(os.tmpdir(), 'tally-test-')) // in which the example keeps its nodes
+  const child = spawn(process.execPath, [`examples/${name}/start.js`, '--port=0', ...options], { cwd: root, env: { ...environment, TMPDIR: directory }, stdio: ['pipe', 'pipe', 'inherit'] })
+  const ended = once(child, 'exit').finally(() => rmSync(directory, { recursive: true, force: true }))
   process.once('exit', () => child.kill())
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, () => process.exit(1))
   const lines = readline.createInterface({ input: child.stdout })[Symbol.asyncIterator]()
@@ -34,10 +39,23 @@ export async function startExample(name, ...options) {
       child.stdin.write('\n')
       return printed(/The leader n\d was killed/)
     },
+    restartLeader() {
+      child.stdin.write('\n')
+      return printed(/All nodes run/)
+    },
     /** @param {'end' | 'open'} command of the live example */
     type(command) {
       child.stdin.write(`${command}\n`)
       return printed(/^The streams/)
+    },
+    /** Suspends the nodes, which must all be running, and returns the function that resumes them. */
+    freeze() {
+      const nodes = globSync(`${directory}/tally-example-*/n?/pid`).map((file) => Number(readFileSync(file, 'utf8')))
+      assert.equal(nodes.length, 3)
+      for (const pid of nodes) process.kill(pid, 'SIGSTOP')
+      return () => {
+        for (const pid of nodes.splice(0)) process.kill(pid, 'SIGCONT')
+      }
     },
     stop() {
       child.kill('SIGINT')

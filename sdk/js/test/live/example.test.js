@@ -124,6 +124,11 @@ test('the live stream counts each of three users once, while the leader is kille
   assert.equal(await zoe.evaluate('document.documentElement.scrollWidth'), 360)
 
   await Promise.all([click(bob, 'Crown'), bob.getByText('You have too few coins.').waitFor()])
+  const afterOtherTaps = await bob.evaluate(() => {
+    for (const button of ['#like', '#like', '#poll [aria-pressed=true]']) document.querySelector(button).click()
+    return document.querySelector('#problem').textContent
+  })
+  assert.equal(afterOtherTaps, 'You have too few coins.')
   assert.ok(sentOnSocket.has('/v1/batch?int64=string'))
   await bob.reload()
   await shows([bob], { ...numbers, wallet: '90 coins left', pressed: 'The summit ♥' })
@@ -196,6 +201,7 @@ test('the live stream counts each of three users once, while the leader is kille
   await page.goto(`${example.url}?stream=live:fjord`)
   await shows([page], { likes: '0', wallet: '300 coins left' })
   const tap = (/** @type {string} */ name) => page.getByRole('button', { name }).click()
+  const delivered = () => page.waitForFunction("!Object.keys(localStorage).some((name) => name.startsWith('tally-change'))")
   const goOffline = () => page.route('**/v1/**', (route) => route.abort())
 
   await t.test('the last of three votes counts', async () => {
@@ -240,17 +246,30 @@ test('the live stream counts each of three users once, while the leader is kille
     await page.evaluate('void catchUp()')
     await page.unrouteAll()
     await page.evaluate("dispatchEvent(new Event('online'))")
-    await shows([page], { likes: '0', pressed: 'The lake', problem: 'Your like or vote was not saved, and has been taken back. Please try again.' })
+    await shows([page], { likes: '0', pressed: 'The lake', problem: ['like', 'vote'].map((what) => `Your ${what} was not saved, and has been taken back. Please try again.`).join(' ') })
+  })
+
+  await t.test('a page that is reloaded while the nodes are frozen keeps its user, and sends its like', async (t) => {
+    await example.restartLeader()
+    const thaw = example.freeze()
+    t.after(thaw)
+    await tap('Like')
+    await page.route('**/sign-in', (route) => route.abort(), { times: 1 }) // at first, the backend is away too
+    await page.reload()
+    await page.locator('#me').getByText('Dee').waitFor()
+    await shows([page], { outage: 'The numbers are not available right now. The page keeps trying.' })
+    assert.equal(await page.getByRole('dialog').count(), 0)
+    thaw()
+    await shows([page], { outage: '', likes: '1', pressed: 'The lake ♥', wallet: '270 coins left' })
+    await delivered()
   })
 
   const results = { likes: '1', poll: '1 vote 100% 0% 0%', pressed: 'The lake ♥', givers: '230 1 Dee 230', wallet: '70 coins left' }
   const ended = 'This stream has ended.'
 
   await t.test('an ended stream keeps its results, takes back late clicks, and can reopen', async () => {
-    await tap('Like')
     // The stream ends after the backend has booked this gift. The second attempt must not deny it.
     await page.route('**/gifts', (route) => route.fetch().then(() => example.type('end')).then(() => route.abort()), { times: 1 })
-    await page.locator('#hour', { hasText: /^1 in/ }).waitFor() // the cluster has the like
     await click(page, 'Crown')
     await shows([page], { ...results, ended, problem: '' })
     await page.reload()
@@ -258,12 +277,26 @@ test('the live stream counts each of three users once, while the leader is kille
     assert.equal(await page.locator('main button:enabled, .live:visible').count(), 0)
 
     // These clicks are on their way when the stream ends.
-    for (const [name, url, what] of [['Like', '**/v1/batch*', 'like or vote was not counted'], ['The forest', '**/v1/batch*', 'like or vote was not counted'], ['Star', '**/gifts', 'gift was not sent']]) {
+    for (const [name, url, what] of [['Like', '**/v1/batch*', 'like was not counted'], ['The forest', '**/v1/batch*', 'vote was not counted'], ['Star', '**/gifts', 'gift was not sent']]) {
       await example.type('open')
+      await page.reload()
       await shows([page], { ...results, ended: '' })
       await page.route(url, (route) => example.type('end').then(() => route.continue()), { times: 1 })
       await tap(name)
       await shows([page], { ...results, ended, problem: `The stream has ended, so your ${what}.` })
+    }
+  })
+
+  await t.test('a click that is stored across a reload is explained if the stream ends meanwhile', async () => {
+    for (const [name, what] of [['Like', 'like'], ['The forest', 'vote']]) {
+      await example.type('open')
+      await shows([page], { ...results, ended: '' })
+      await goOffline()
+      await tap(name)
+      await page.reload()
+      await example.type('end')
+      await page.unrouteAll()
+      await shows([page], { ...results, ended, problem: `The stream has ended, so your ${what} was not counted.` })
     }
   })
 
