@@ -1,5 +1,5 @@
 # The JavaScript client with real nodes, browsers and proxies.
-# Needs: node npm chromium firefox-esr WebKitWebDriver Xvfb nginx nginx-stream haproxy caddy curl openssl restic
+# Needs: node npm chromium WebKitWebDriver Xvfb nginx nginx-stream haproxy caddy curl openssl restic
 
 npm_packages sdk/js
 build_tally

@@ -16,7 +16,7 @@ const options = { executablePath, args, ignoreDefaultArgs, chromiumSandbox: proc
 const BLOCK = 2
 // How long a test waits for a page or an element. Playwright's 30 seconds are too few on a machine
 // that runs other clusters under load.
-const TIMEOUT_MS = 120_000
+export const TIMEOUT_MS = 120_000
 
 /** Returns why a browser cannot call a cluster here, or undefined. */
 export function missingForBrowser() {

@@ -1,10 +1,10 @@
-// Opens a page in Firefox, WebKit or Chromium without Playwright, which needs its own builds of the
-// first two, and prevents prerendering in the third. Such a page runs its test by itself.
+// Opens a page in WebKit or Chromium without Playwright, which needs its own build of the first,
+// and prevents prerendering in the second. Such a page runs its test by itself.
 
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
@@ -13,30 +13,10 @@ import { freePorts, missingForCluster } from './cluster.js'
 
 /** @typedef {(t: import('node:test').TestContext, url: string) => unknown} Open */
 
-// The test needs only 127.0.0.1. Without DNS, Firefox does not call its maker's services.
-const FIREFOX_SETTINGS = {
-  'network.dns.disabled': true,
-  'network.trr.mode': 5,
-  'network.proxy.type': 0,
-  'network.captive-portal-service.enabled': false,
-  'network.connectivity-service.enabled': false,
-  'datareporting.policy.dataSubmissionEnabled': false,
-  'browser.aboutwelcome.enabled': false,
-  'browser.preonboarding.enabled': false,
-}
-
 /** @param {string[]} programs */
 export function missingOf(programs) {
   const missing = programs.find((name) => spawnSync('sh', ['-c', 'command -v "$0"', name]).status !== 0)
   return missing ? `${missing} is missing` : missingForCluster()
-}
-
-/** @type {Open} */
-export function openInFirefox(t, url) {
-  const { home, start } = workspace(t)
-  const lines = Object.entries(FIREFOX_SETTINGS).map(([name, value]) => `user_pref("${name}", ${value});\n`)
-  writeFileSync(path.join(home, 'user.js'), lines.join(''))
-  start('firefox-esr', ['--headless', '--no-remote', '--profile', home, url])
 }
 
 /** @type {Open} */

@@ -1,10 +1,10 @@
-// The life of pages in Chromium, with the back/forward cache, against one node without a proxy.
+// The life of pages in a browser, with the back/forward cache, against one node without a proxy.
 // TALLY_SEED repeats a visitor, and TALLY_VISITORS sets their number.
 
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { chanceOf, seedsOf } from '../fakenode.js'
-import { launch, missingForBrowser } from './chromium.js'
+import { launch, missingForBrowser } from './browsers.js'
 import { skipFor } from './cluster.js'
 import { Tab, eventually, startNetwork, startSite } from './site.js'
 
@@ -15,7 +15,7 @@ const range = (/** @type {number} */ length) => [...Array(length).keys()]
 describe('pages', skipFor(missingForBrowser()), () => {
   /** @type {Awaited<ReturnType<typeof startSite>>} */
   let site
-  /** @type {import('playwright-core').Browser} */
+  /** @type {Awaited<ReturnType<typeof launch>>} */
   let browser
   before(async () => {
     browser = await launch()

@@ -9,6 +9,7 @@ import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { sign } from '../../../../examples/token.js'
 import { connect } from '../../src/index.js'
+import { inFirefox, newPage } from './browsers.js'
 import { Cluster } from './cluster.js'
 
 /**
@@ -163,14 +164,14 @@ export async function eventually(check) {
   }
 }
 
-/** A tab. It speaks to Chromium directly, because Playwright loses track of pages that return from the cache. */
+/** A tab. It speaks to Chromium directly, because Playwright loses track of its pages that return from the cache. */
 export class Tab {
   #page
   #session
 
   /**
    * @param {import('playwright-core').Page} page
-   * @param {import('playwright-core').CDPSession} session
+   * @param {import('playwright-core').CDPSession} [session] missing in Firefox
    */
   constructor(page, session) {
     this.#page = page
@@ -182,8 +183,8 @@ export class Tab {
    * @param {string} address
    */
   static async open(context, address) {
-    const page = await context.newPage()
-    const tab = new Tab(page, await context.newCDPSession(page))
+    const page = await newPage(context)
+    const tab = new Tab(page, inFirefox ? undefined : await context.newCDPSession(page))
     await page.goto(address)
     await tab.until('window.shown?.().length > 0')
     return tab
@@ -191,6 +192,7 @@ export class Tab {
 
   /** @param {string} expression @returns {Promise<any>} */
   async run(expression) {
+    if (!this.#session) return this.#page.evaluate(expression)
     const { result, exceptionDetails } = await this.#session.send('Runtime.evaluate', { expression, returnByValue: true, awaitPromise: true })
     if (exceptionDetails) throw new Error(`${expression}: ${exceptionDetails.exception?.description}`)
     return result.value

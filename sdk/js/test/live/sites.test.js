@@ -8,9 +8,9 @@ import path from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
-import { launch, missingForBrowser } from './chromium.js'
+import { inFirefox, launch, missingForBrowser, newPage } from './browsers.js'
 import { Cluster, root, skipFor } from './cluster.js'
-import { missingOf, openInChromium, openInFirefox, openInWebKit } from './engines.js'
+import { missingOf, openInChromium, openInWebKit } from './engines.js'
 import { codeIn } from './manual.js'
 
 /** @typedef {import('node:test').TestContext} TestContext */
@@ -24,6 +24,9 @@ const RULES = `
 const HELPERS = `<script>
   const part = (tag, name) => document.querySelector(tag).shadowRoot?.querySelector('[part~=' + name + ']')
   const shown = (tag) => part(tag, 'count')?.textContent
+  const buttons = () => [...document.querySelectorAll('tally-like')].flatMap((like) => like.shadowRoot?.querySelector('button:enabled') ?? [])
+  const button = (name) => buttons().find(({ ariaLabel }) => ariaLabel === name)
+  const isDelivered = () => !Object.keys(localStorage).some((name) => name.startsWith('tally-change'))
   const nextTask = () => new Promise((resolve) => setTimeout(resolve, 10))
   const until = async (condition) => { while (!(await condition())) await nextTask() }
   const report = (text) => fetch('/report?' + encodeURIComponent(text))
@@ -34,10 +37,25 @@ const HELPERS = `<script>
 const timeout = 180_000
 const viewsOf = (/** @type {string} */ group) => `<tally-count group="${group}" counter="views" increase></tally-count>`
 
+/**
+ * Waits for a like button, and clicks it with the mouse.
+ *
+ * @param {import('playwright-core').Page} page
+ * @param {string} name
+ */
+async function click(page, name) {
+  await page.waitForFunction(`button('${name}')`)
+  const { x, y, width, height } = await page.evaluate(`button('${name}').getBoundingClientRect().toJSON()`)
+  await page.mouse.click(x + width / 2, y + height / 2)
+}
+
+/** @type {(page: import('playwright-core').Page, text: string) => Promise<string>} returns the next message with this text */
+const logged = (page, text) => new Promise((resolve) => page.on('console', (message) => message.text().includes(text) && resolve(message.text())))
+
 describe('the elements', skipFor(missingForBrowser()), () => {
   /** @type {Cluster} */
   let cluster
-  /** @type {import('playwright-core').Browser} */
+  /** @type {Awaited<ReturnType<typeof launch>>} */
   let browser
   /** The script and the style of the manual. */
   let head = ''
@@ -84,8 +102,9 @@ describe('the elements', skipFor(missingForBrowser()), () => {
 
   /** @type {(t: TestContext, body: string) => Promise<import('playwright-core').Page>} */
   async function visit(t, body) {
-    const page = await browser.newPage()
-    t.after(() => page.close())
+    const context = await browser.newContext()
+    t.after(() => context.close())
+    const page = await newPage(context)
     page.on('pageerror', (error) => assert.fail(error))
     await page.goto((await serve(t, { '/': body })).url)
     return page
@@ -98,16 +117,16 @@ describe('the elements', skipFor(missingForBrowser()), () => {
     const { outputFiles } = await build({ stdin, jsx: 'automatic', bundle: true, minify: true, write: false })
     const page = await visit(t, '<main></main><tally-count id="stars" group="react" counter="stars"></tally-count>')
     await page.addScriptTag({ content: outputFiles[0].text })
-    await page.getByRole('button').click()
+    await click(page, 'Like 0')
     await page.waitForFunction("shown('#stars') === '1' && shown('main tally-count') === '1'")
     assert.deepEqual(await counters('react'), { stars: 1, views: 1 })
   })
 
   test('take no click for the default counter if the page has written key for counter', { timeout }, async (t) => {
     const page = await visit(t, '<tally-like group="mistake" label="right"></tally-like>')
-    await page.getByRole('button', { name: 'right 0' }).waitFor()
+    await page.waitForFunction("button('right 0')")
     await Promise.all([
-      page.waitForEvent('console', (message) => message.text().includes('it needs the attributes group and counter')),
+      logged(page, 'it needs the attributes group and counter'),
       page.evaluate(`document.body.insertAdjacentHTML('beforeend', '<tally-like id="wrong" group="mistake" key="stars"></tally-like>')`),
     ])
     assert.equal(await page.evaluate("part('#wrong', 'button').disabled"), true)
@@ -122,7 +141,7 @@ describe('the elements', skipFor(missingForBrowser()), () => {
     const { outputFiles } = await build({ stdin: { contents, loader: 'jsx', resolveDir: path.join(root, 'sdk/js') }, jsx: 'automatic', bundle: true, write: false })
     const page = await visit(t, '<main></main><input>')
     await page.addScriptTag({ content: outputFiles[0].text })
-    await page.getByRole('button', { name: 'a 0' }).waitFor()
+    await page.waitForFunction("button('a 0')")
     await page.keyboard.press('Tab')
     const focusAfter = (/** @type {string} */ move) => page.evaluate(`${move}; nextTask().then(() => document.activeElement.shadowRoot?.activeElement.ariaLabel ?? document.activeElement.tagName)`)
     const main = "document.querySelector('main')"
@@ -130,10 +149,10 @@ describe('the elements', skipFor(missingForBrowser()), () => {
       assert.equal(await focusAfter(move), 'a 0', move)
     }
     await page.keyboard.press('Space')
-    await page.getByRole('button', { name: 'a 1' }).waitFor()
+    await page.waitForFunction("button('a 1')")
 
     assert.equal(await focusAfter(`document.querySelector('input').focus(); ${main}.prepend(a)`), 'INPUT')
-    await page.getByRole('button', { name: 'a 1' }).focus()
+    await page.evaluate("button('a 1').focus()")
     await focusAfter('window.row = a; row.remove()')
     assert.equal(await focusAfter(`${main}.append(row)`), 'BODY', 'a row that returns later has taken the focus')
   })
@@ -159,7 +178,7 @@ describe('the elements', skipFor(missingForBrowser()), () => {
         await go(list)
         await render('all posts')
       }
-      await page.waitForFunction("!Object.keys(localStorage).some((name) => name.startsWith('tally-change'))")
+      await page.waitForFunction('isDelivered()')
       assert.deepEqual(await counters(group), { views: 2 })
     })
   }
@@ -171,11 +190,11 @@ describe('the elements', skipFor(missingForBrowser()), () => {
     const posts = Array.from({ length: 50 }, (_, i) => viewsOf(`list-${i}`)).join('')
     await page.evaluate(`document.querySelector('main').innerHTML = '${posts}'`)
     await page.waitForFunction("[...document.querySelectorAll('tally-count')].every(({ shadowRoot }) => shadowRoot.textContent === '1')")
-    await page.waitForFunction("!Object.keys(localStorage).some((name) => name.startsWith('tally-change'))")
+    await page.waitForFunction('isDelivered()')
     assert.deepEqual(limited, [])
   })
 
-  test('count a prerendered page only when it is opened', { timeout }, async (t) => {
+  test('count a prerendered page only when it is opened', { timeout, skip: inFirefox }, async (t) => {
     // A prerendered page cannot send messages, but it shares the storage.
     const ready = (/** @type {string} */ name) => `${viewsOf(name)}<tally-like group="${name}"></tally-like><script type="module">
       await until(() => shown('tally-like'))
@@ -199,16 +218,15 @@ describe('the elements', skipFor(missingForBrowser()), () => {
     const page = await visit(t, `<p>${viewsOf('layout')} <span>views</span></p>
       <div style="display: flex; overflow-x: auto">${card.repeat(20)}</div>
       <tally-like hidden group="layout"></tally-like><template></template><iframe></iframe>`)
-    await page.getByRole('button').first().click()
+    await click(page, 'Like 0')
     await page.waitForFunction("shown('tally-like') === '1' && shown('tally-count') === '1'")
     assert.doesNotMatch(page.url(), /followed/)
-    assert.equal(await page.evaluate('document.documentElement.scrollWidth'), page.viewportSize().width)
-    assert.equal(await page.locator('[hidden]').boundingBox(), null)
-    const number = await page.locator('tally-count [part=count]').boundingBox()
-    const word = await page.getByText('views', { exact: true }).boundingBox()
-    assert.ok(word.x - number.x - number.width < 8, 'more than a space follows the number')
+    assert.equal(await page.evaluate('document.documentElement.scrollWidth - document.documentElement.clientWidth'), 0)
+    assert.equal(await page.evaluate("document.querySelector('[hidden]').checkVisibility()"), false)
+    const gap = await page.evaluate("document.querySelector('span').getBoundingClientRect().left - part('tally-count', 'count').getBoundingClientRect().right")
+    assert.ok(gap < 8, 'more than a space follows the number')
 
-    const widths = await page.locator('tally-like').first().evaluate((like) =>
+    const widths = await page.$eval('tally-like', (like) =>
       [document.body, document.querySelector('iframe').contentDocument.body].map((body) => {
         document.querySelector('template').content.append(like)
         body.append(like)
@@ -217,34 +235,55 @@ describe('the elements', skipFor(missingForBrowser()), () => {
     assert.deepEqual(widths, [16, 16], 'the heart has lost its style')
   })
 
-  test('advise a page in a file to use a web server', { timeout }, async (t) => {
-    const page = await visit(t, '')
-    const advice = page.waitForEvent('console', (message) => message.text().includes('does not allow'))
-    await page.goto(pathToFileURL(write('index.html', `${head}<tally-like group="file"></tally-like>`)).href)
-    assert.match((await advice).text(), /opened as files \(run "python3 -m http.server/)
+  test('receive every tap on their own heart, however close their neighbors are', { timeout }, async (t) => {
+    const likes = (/** @type {string} */ list) => [1, 2, 3].map((n) => `<tally-like group="${list}-${n}"></tally-like>`)
+    const lists = ['16px serif', '12px/1 sans-serif', '16px/1.5 sans-serif', '40px/1 serif'].flatMap((font, i) => [
+      `<ul style="font: ${font}"><li>${likes(`items${i}`).join('<li>')}</ul>`,
+      `<p style="font: ${font}">${likes(`lines${i}`).join('<br>')}</p>`,
+    ])
+    const page = await visit(t, `<main style="display: flex">${lists.join('')}</main>`)
+    await page.waitForFunction(`buttons().length === ${3 * lists.length}`)
+    const missed = await page.$$eval('tally-like', (elements) => elements.flatMap((like) => ['icon', 'button'].flatMap((name) => {
+      const { x, top, bottom, height } = like.shadowRoot.querySelector(`[part~=${name}]`).getBoundingClientRect()
+      const isHit = [top + 1, bottom - 1].every((y) => document.elementFromPoint(x + 6, y) === like)
+      return isHit && (name === 'icon' || height >= 24) ? [] : [`the ${name} of ${like.getAttribute('group')}`]
+    })))
+    assert.deepEqual(missed, [])
+
+    await page.evaluate('buttons()[1].click()')
+    const heart = await page.evaluate("part('tally-like', 'icon').getBoundingClientRect().toJSON()")
+    await page.mouse.click(heart.x + heart.width / 2, heart.y + heart.height - 1)
+    await page.waitForFunction('isDelivered()')
+    assert.deepEqual([await counters('items0-1'), await counters('items0-2')], [{ likes: 1 }, { likes: 1 }])
   })
 
-  for (const [engine, open, programs] of [['Firefox', openInFirefox, ['firefox-esr']], ['WebKit', openInWebKit, ['WebKitWebDriver', 'Xvfb']]]) {
-    test(`count views, and remember a like, in ${engine}`, { timeout, ...skipFor(missingOf(programs)) }, async (t) => {
-      // The heart changes before the node knows. #total shows only what the node has sent.
-      const post = `${viewsOf(engine)}<tally-like group="${engine}"></tally-like><tally-count id="total" group="${engine}" counter="likes"></tally-count>`
-      const { url, report } = await serve(t, {
-        '/': `${post}<script type="module">
-          await until(() => shown('tally-count') === '1' && shown('tally-like') === '0')
-          part('tally-like', 'button').click()
-          await until(() => shown('#total') === '1')
-          location = '/again'
-        </script>`,
-        '/again': `${post}<script type="module">
-          await until(() => shown('tally-count') === '2' && part('tally-like', 'pressed'))
-          part('tally-like', 'button').click()
-          await until(() => shown('#total') === '0')
-          report('the heart is ' + part('tally-like', 'icon').getBoundingClientRect().width + ' px wide')
-        </script>`,
-      })
-      await open(t, url)
-      assert.deepEqual(await report, ['the heart is 16 px wide'])
-      assert.deepEqual(await counters(engine), { likes: 0, views: 2 })
+  test('advise a page in a file to use a web server', { timeout }, async (t) => {
+    const page = await visit(t, '')
+    const advice = logged(page, 'does not allow')
+    await page.goto(pathToFileURL(write('index.html', `${head}<tally-like group="file"></tally-like>`)).href)
+    assert.match(await advice, /opened as files \(run "python3 -m http.server/)
+  })
+
+  // WebKit has no WebDriver BiDi, so the page runs this test by itself.
+  test('count views, and remember a like, in WebKit', inFirefox ? { skip: true } : { timeout, ...skipFor(missingOf(['WebKitWebDriver', 'Xvfb'])) }, async (t) => {
+    // The heart changes before the node knows. #total shows only what the node has sent.
+    const post = `${viewsOf('webkit')}<tally-like group="webkit"></tally-like><tally-count id="total" group="webkit" counter="likes"></tally-count>`
+    const { url, report } = await serve(t, {
+      '/': `${post}<script type="module">
+        await until(() => shown('tally-count') === '1' && shown('tally-like') === '0')
+        part('tally-like', 'button').click()
+        await until(() => shown('#total') === '1')
+        location = '/again'
+      </script>`,
+      '/again': `${post}<script type="module">
+        await until(() => shown('tally-count') === '2' && part('tally-like', 'pressed'))
+        part('tally-like', 'button').click()
+        await until(() => shown('#total') === '0')
+        report('the heart is ' + part('tally-like', 'icon').getBoundingClientRect().width + ' px wide')
+      </script>`,
     })
-  }
+    await openInWebKit(t, url)
+    assert.deepEqual(await report, ['the heart is 16 px wide'])
+    assert.deepEqual(await counters('webkit'), { likes: 0, views: 2 })
+  })
 })
