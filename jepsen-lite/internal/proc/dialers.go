@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -17,7 +18,7 @@ import (
 // dialers finds the machine that opened a connection, because all nodes dial from the same loopback
 // address. Listing the sockets takes tens of milliseconds, and known connections never wait for it.
 type dialers struct {
-	list      func() map[string]*Machine
+	list      func() map[socketEnds]*Machine
 	searching sync.WaitGroup
 
 	mu sync.Mutex
@@ -26,7 +27,7 @@ type dialers struct {
 
 	listMu sync.Mutex
 	listed time.Time
-	owners map[string]*Machine
+	owners map[socketEnds]*Machine
 }
 
 // search is the lookup of one connection.
@@ -35,7 +36,7 @@ type search struct {
 	machine *Machine
 }
 
-func newDialers(list func() map[string]*Machine) *dialers {
+func newDialers(list func() map[socketEnds]*Machine) *dialers {
 	return &dialers{list: list, searches: map[net.Addr]*search{}}
 }
 
@@ -45,8 +46,8 @@ func (s *search) wait() *Machine {
 	return s.machine
 }
 
-// find returns the search for a connection, which runs in the background.
-func (d *dialers) find(from net.Addr) *search {
+// find returns the search for a connection to a machine, which runs in the background.
+func (d *dialers) find(from net.Addr, to *Machine) *search {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if s := d.searches[from]; s != nil {
@@ -56,7 +57,7 @@ func (d *dialers) find(from net.Addr) *search {
 	d.searches[from] = s
 	d.searching.Go(func() {
 		defer close(s.done)
-		s.machine = d.currentOwners()[socketAddress(from)]
+		s.machine = d.currentOwners()[endsOf(from.String(), to.peer)]
 		if s.machine == nil { // the kernel's list can miss a socket while others change
 			d.forget(from)
 		}
@@ -72,7 +73,7 @@ func (d *dialers) forget(from net.Addr) {
 
 // currentOwners returns a list that was begun after the call. Waiting callers share it. Otherwise
 // nodes would time out and redial faster than they are found.
-func (d *dialers) currentOwners() map[string]*Machine {
+func (d *dialers) currentOwners() map[socketEnds]*Machine {
 	asked := time.Now()
 	d.listMu.Lock()
 	defer d.listMu.Unlock()
@@ -85,14 +86,21 @@ func (d *dialers) currentOwners() map[string]*Machine {
 
 func (d *dialers) close() { d.searching.Wait() }
 
-// socketAddress formats an IPv4 address as /proc/net/tcp does.
-func socketAddress(address net.Addr) string {
-	tcp := address.(*net.TCPAddr)
-	return fmt.Sprintf("%08X:%04X", binary.NativeEndian.Uint32(tcp.IP.To4()), tcp.Port)
+// socketEnds identifies a connection by its two addresses, in the format of /proc/net/tcp. The local
+// address is not enough, because Linux gives one port to connections that go to different addresses.
+type socketEnds struct{ local, remote string }
+
+// endsOf takes two IPv4 addresses with their ports.
+func endsOf(local, remote string) socketEnds {
+	format := func(text string) string {
+		address := netip.MustParseAddrPort(text)
+		return fmt.Sprintf("%08X:%04X", binary.NativeEndian.Uint32(address.Addr().AsSlice()), address.Port())
+	}
+	return socketEnds{format(local), format(remote)}
 }
 
-// sockets maps the names of TCP sockets in /proc/PID/fd to their local addresses.
-type sockets map[string]string
+// sockets maps the names of TCP sockets in /proc/PID/fd to their addresses.
+type sockets map[string]socketEnds
 
 func listSockets() sockets {
 	found := sockets{}
@@ -100,19 +108,20 @@ func listSockets() sockets {
 	for line := range strings.Lines(string(table)) {
 		// sl local_address rem_address st queues timers retransmits uid timeout inode
 		if fields := strings.Fields(line); len(fields) > 9 {
-			found["socket:["+fields[9]+"]"] = fields[1]
+			found["socket:["+fields[9]+"]"] = socketEnds{fields[1], fields[2]}
 		}
 	}
 	return found
 }
 
-// of returns the local addresses of the sockets of a process.
-func (s sockets) of(pid int) (addresses []string) {
+// of returns the addresses of the sockets of a process.
+func (s sockets) of(pid int) (found []socketEnds) {
 	links, _ := filepath.Glob("/proc/" + strconv.Itoa(pid) + "/fd/*") // the pattern is valid
 	for _, link := range links {
-		if name, err := os.Readlink(link); err == nil && s[name] != "" {
-			addresses = append(addresses, s[name])
+		name, _ := os.Readlink(link) // a file that was closed meanwhile has no name
+		if ends, isTCP := s[name]; isTCP {
+			found = append(found, ends)
 		}
 	}
-	return addresses
+	return found
 }

@@ -31,15 +31,15 @@ func openLoopback() *loopback {
 	return n
 }
 
-// socketOwners returns the machines by the local addresses of their sockets.
-func (n *loopback) socketOwners() map[string]*Machine {
+// socketOwners returns the machines by the addresses of their sockets.
+func (n *loopback) socketOwners() map[socketEnds]*Machine {
 	n.mu.Lock()
 	machines := slices.Clone(n.machines)
 	n.mu.Unlock()
-	owners, sockets := map[string]*Machine{}, listSockets()
+	owners, sockets := map[socketEnds]*Machine{}, listSockets()
 	for _, m := range machines {
-		for _, address := range sockets.of(m.PID()) {
-			owners[address] = m
+		for _, ends := range sockets.of(m.PID()) {
+			owners[ends] = m
 		}
 	}
 	return owners
@@ -75,7 +75,7 @@ func (n *loopback) attach(m *Machine, number int) (err error) {
 
 // judge finds the machine that dials and returns the current conditions of the link.
 func (n *loopback) judge(from net.Addr, to *Machine) proxy.Conditions {
-	search := n.dialers.find(from) // even without a fault, so that the next fault need not wait
+	search := n.dialers.find(from, to) // even without a fault, so that the next fault need not wait
 	if !n.disturbed() {
 		return proxy.Conditions{}
 	}
@@ -98,7 +98,7 @@ func (n *loopback) judge(from net.Addr, to *Machine) proxy.Conditions {
 
 // withheld records that a cut has affected a link.
 func (n *loopback) withheld(from net.Addr, to *Machine, way proxy.Direction) {
-	link := Link{n.dialers.find(from).wait(), to}
+	link := Link{n.dialers.find(from, to).wait(), to}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if way == proxy.Back {

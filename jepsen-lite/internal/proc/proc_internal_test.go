@@ -72,29 +72,86 @@ func TestSocketsAreFoundByTheirAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer listener.Close()
-	// From an address of its own, because several connections can have the same port of 127.0.0.1.
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 99, 0, 1)}}
-	c, err := dialer.Dial("tcp", listener.Addr().String())
+	c, err := net.Dial("tcp", listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	sockets, address := listSockets(), socketAddress(c.LocalAddr())
+	sockets, address := listSockets(), endsOf(c.LocalAddr().String(), c.RemoteAddr().String())
 	if !slices.Contains(sockets.of(os.Getpid()), address) || slices.Contains(sockets.of(os.Getppid()), address) {
 		t.Errorf("%v is not found as ours", c.LocalAddr())
 	}
 }
 
+// TestCutFindsConnectionsThatShareAPort: Linux gives one local port to several connections if they go
+// to different addresses. Each of them still belongs to the machine that dialed it.
+func TestCutFindsConnectionsThatShareAPort(t *testing.T) {
+	n := openLoopback()
+	defer n.dialers.close()
+	dialer := net.Dialer{Control: func(_, _ string, socket syscall.RawConn) (err error) {
+		failed := socket.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) })
+		return errors.Join(failed, err)
+	}, LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 99, 0, 2)}}
+	var links []Link
+	for range 2 {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer listener.Close()
+		c, err := dialer.Dial("tcp", listener.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		dialer.LocalAddr = c.LocalAddr()
+		from := machineWith(t, c.(*net.TCPConn))
+		n.machines = append(n.machines, from)
+		links = append(links, Link{from, &Machine{peer: listener.Addr().String()}})
+	}
+
+	for cut := range links {
+		fault := n.begin(&conditionSet{links: links[cut : cut+1], cut: true})
+		for i, link := range links {
+			from := *dialer.LocalAddr.(*net.TCPAddr) // each connection has its own pointer
+			if stalled := n.judge(&from, link.To).Stall == proxy.Forward; stalled != (i == cut) {
+				t.Errorf("link %d is cut; link %d is stalled: %v", cut, i, stalled)
+			}
+		}
+		if err := fault.Heal(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// machineWith returns a machine whose process has the socket of a connection open.
+func machineWith(t *testing.T, c *net.TCPConn) *Machine {
+	t.Helper()
+	need.Program(t, "sleep")
+	socket, err := c.File()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer socket.Close()
+	holder := exec.CommandContext(t.Context(), "sleep", "600")
+	holder.ExtraFiles = []*os.File{socket}
+	if err := holder.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = holder.Wait() }) // the end of the test has killed it
+	return &Machine{current: &process{Process: &launch.Process{PID: holder.Process.Pid}}}
+}
+
 func TestPartitionDoesNotStallOtherLinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		healthy, isolated, target := &Machine{}, &Machine{}, &Machine{}
+		healthy, isolated, target := &Machine{}, &Machine{}, &Machine{peer: "127.0.0.2:9101"}
 		old := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}
 		redialed := &net.TCPAddr{IP: old.IP, Port: 2}
-		lists := make(chan map[string]*Machine)
+		lists := make(chan map[socketEnds]*Machine)
 		n := openLoopback()
-		n.dialers = newDialers(func() map[string]*Machine { return <-lists })
+		n.dialers = newDialers(func() map[socketEnds]*Machine { return <-lists })
 		n.judge(old, target)
-		lists <- map[string]*Machine{socketAddress(old): healthy}
+		lists <- map[socketEnds]*Machine{endsOf(old.String(), target.peer): healthy}
 
 		n.begin(&conditionSet{links: []Link{{isolated, target}}, cut: true})
 		judged := make(chan proxy.Conditions)
@@ -103,7 +160,7 @@ func TestPartitionDoesNotStallOtherLinks(t *testing.T) {
 		if got := n.judge(old, target); got.Stall != proxy.None {
 			t.Errorf("the healthy link has %+v", got)
 		}
-		lists <- map[string]*Machine{socketAddress(redialed): isolated}
+		lists <- map[socketEnds]*Machine{endsOf(redialed.String(), target.peer): isolated}
 		if got := <-judged; got.Stall != proxy.Forward {
 			t.Errorf("the cut link has %+v", got)
 		}
