@@ -11,8 +11,9 @@
 //	traffic.js               changes, latency and errors
 //	callers.js               the busiest callers
 //	groups.js, group.js      the list of groups; the counters and holds of one
-//	changes.js               makes each change once, and shows it while it is pending or has failed
-//	questions.js             what the page asks before it sets or deletes a counter
+//	changes.js               the only way to write: asks first, makes each change once, and shows its outcome
+//	dialog.js                the question before a change
+//	consequences.js          what setting or deleting a counter does to its holds and contributions
 //	usage.js                 the data size by prefix
 //	rankings.js              rankings, and the contributors of a counter
 //	pages.js                 a list with pages
@@ -22,11 +23,9 @@
 package console
 
 import (
-	"bytes"
 	"embed"
-	"html"
+	"encoding/json/v2"
 	"path"
-	"strings"
 
 	"tally/sdk"
 )
@@ -40,12 +39,17 @@ type File struct {
 	Content []byte
 }
 
-// Page returns the page itself. It names the URLs of the members, so that it can continue on
-// another node.
-func Page(members []string) File {
-	content, _ := page.ReadFile("page/index.html")
-	urls := html.EscapeString(strings.Join(members, " "))
-	return File{Type: types[".html"], Content: bytes.Replace(content, []byte("{{members}}"), []byte(urls), 1)}
+// Page returns the page itself.
+func Page() (File, bool) { return read(page, "page/index.html") }
+
+// MembersName is the name under which the page loads the result of Members.
+const MembersName = "members.json"
+
+// Members returns the URLs of the members as a file. The page loads it again and again, so that it
+// can continue on another node, also on one that it did not know at first.
+func Members(urls []string) (File, bool) {
+	content, err := json.Marshal(map[string][]string{"members": urls})
+	return File{Type: "application/json", Content: content}, err == nil
 }
 
 // Asset returns a file that the page loads. The page itself is not an asset, because it must be

@@ -1757,7 +1757,7 @@ paths:
       operationId: consoleAsset
       security: []
       tags: [process]
-      summary: Load a script, style sheet or image of the console
+      summary: Load a file of the console
       responses:
         "200": {$ref: "#/components/responses/FileReply"}
         default: {$ref: "#/components/responses/ProblemReply"}
@@ -2097,6 +2097,7 @@ components:
       content:
         text/javascript: {}
         text/css: {}
+        application/json: {}
         image/svg+xml: {}
     Ready:
       description: Ready.

@@ -12,14 +12,18 @@ import (
 // The console, a web page. It is public, and calls the API with the token of its user.
 
 func (c *call) console() *counter.Error {
-	members := c.handler.config.Backend.MemberURLs()
 	header := c.w.Header()
-	header["Content-Security-Policy"] = []string{consolePolicy(members)}
+	header["Content-Security-Policy"] = []string{consolePolicy}
 	header["Referrer-Policy"] = []string{"no-referrer"}
-	return c.replyFile(console.Page(members), true)
+	return c.replyFile(console.Page())
 }
 
-func (c *call) consoleAsset() *counter.Error { return c.replyFile(console.Asset(c.file)) }
+func (c *call) consoleAsset() *counter.Error {
+	if c.file == console.MembersName {
+		return c.replyFile(console.Members(c.handler.config.Backend.MemberURLs()))
+	}
+	return c.replyFile(console.Asset(c.file))
+}
 
 func (c *call) consoleClient() *counter.Error { return c.replyFile(console.Client(c.file)) }
 
@@ -39,18 +43,11 @@ func (c *call) redirectToConsole() *counter.Error {
 	return c.reply(http.StatusPermanentRedirect, nil)
 }
 
-// consolePolicy lets the page load only files of this node, and call only the members. Nothing can
-// add scripts: neither inline, nor by setting HTML (require-trusted-types-for).
-func consolePolicy(members []string) string {
-	policy := "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
-		"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; connect-src 'self'"
-	for _, member := range members {
-		if origin := originOf(member); origin != "" && !strings.ContainsAny(origin, ";,") {
-			policy += " " + origin
-		}
-	}
-	return policy
-}
+// consolePolicy lets the page load only files of this node. Nothing can add scripts: neither inline,
+// nor by setting HTML (require-trusted-types-for). It does not list the members that the page may
+// call, because a policy is fixed when the page loads, and the members change later.
+const consolePolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
+	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; connect-src 'self' http: https:"
 
 // originOf returns the origin of a URL as browsers send it, or "".
 func originOf(text string) string {

@@ -16,9 +16,8 @@ func TestConsoleIsComplete(t *testing.T) {
 	a := newAPI(t)
 	page := a.get("/console/")
 	page.ok()
-	if !strings.Contains(page.header.Get("Content-Security-Policy"), "connect-src 'self' http://127.0.0.1:8101") ||
-		!strings.Contains(page.body, `content="http://127.0.0.1:8101`) {
-		t.Errorf("the page may not call the members: %v\n%s", page.header, page.body)
+	if got := a.get("/console/members.json"); !strings.HasPrefix(got.body, `{"members":["http://127.0.0.1:8101`) {
+		t.Errorf("the page cannot learn of the members: %s", got.body)
 	}
 	reference := regexp.MustCompile(`(?:src=|href=|from )["']([\w./]+\.\w+)["']`)
 	seen := map[string]bool{}

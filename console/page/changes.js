@@ -1,14 +1,23 @@
-import { $, element } from './dom.js'
+// No single click or tap changes data. Every write opens one dialog, which names the action and its
+// target, and the second tap of a double tap cannot confirm it.
+//
+// The views have no client that can write. They describe a change, and get the client only after
+// the user has confirmed it. So rows may move at any time: a stray click at most opens a dialog.
+
+import { ask } from './dialog.js'
+import { $, element, recoverFocus } from './dom.js'
 
 const RETRY_MS = 1000
 
 /**
+ * @typedef {import('../../sdk/js/types/index.d.ts').Chat} Client
+ *
  * @typedef {object} Change
  * @property {string} subject the counter or hold that it changes
- * @property {string} action such as "Increase likes in room"
- * @property {(options: {idempotencyKey?: string}) => Promise<unknown>} send
- * @property {() => Promise<string | undefined>} [question] returns what the user must confirm first, if anything
- * @property {boolean} [everyClick] it waits for a pending change of its subject; other changes are ignored meanwhile
+ * @property {string} verb such as "Increase"
+ * @property {string} action such as "Increase likes by 1 in room"
+ * @property {(string | Promise<string>)[]} [consequences] what else the user must know; empty texts are left out
+ * @property {(tally: Client, options: {idempotencyKey?: string}) => Promise<unknown>} send
  */
 
 /** Thrown by a change that has found nothing to do. */
@@ -21,12 +30,17 @@ export class NoChange extends Error {
  * its error until that is dismissed. Both stay in view when the user opens something else.
  */
 export class Changes {
+  #tally
   #signal
   /** @type {Map<string, Promise<boolean>>} the outcome of the last pending change of each subject */
   #pending = new Map()
 
-  /** @param {AbortSignal} signal ends the session, and removes its notices, because they contain names and values */
-  constructor(signal) {
+  /**
+   * @param {Client} tally
+   * @param {AbortSignal} signal ends the session, and removes its notices, because they contain names and values
+   */
+  constructor(tally, signal) {
+    this.#tally = tally
     this.#signal = signal
     signal.addEventListener('abort', () => $('#changes').replaceChildren())
     addEventListener('beforeunload', (event) => this.#pending.size > 0 && event.preventDefault(), { signal })
@@ -37,17 +51,18 @@ export class Changes {
     return $('#changes').querySelectorAll('.pending, .unknown').length
   }
 
-  /** @type {(subject: string) => boolean} */
-  isPending = (subject) => this.#pending.has(subject)
-
   /**
+   * Asks the user, and then makes the change after all earlier ones of its subject.
+   *
    * @param {Change} change
    * @returns {Promise<boolean>} whether it was applied
    */
   async make(change) {
-    const earlier = this.#pending.get(change.subject)
-    if (earlier && !change.everyClick) return false
-    const outcome = this.#makeAfter(earlier, change)
+    const queued = this.#pending.has(change.subject) ? 'An earlier change of it is still pending. This change is made in addition, after that one.' : ''
+    const consequences = Promise.all([...change.consequences ?? [], queued]).then((texts) => texts.filter(Boolean))
+    if (!await ask({ ...change, consequences }, this.#signal)) return false
+
+    const outcome = this.#makeAfter(this.#pending.get(change.subject), change)
     this.#pending.set(change.subject, outcome)
     const applied = await outcome
     if (this.#pending.get(change.subject) === outcome) this.#pending.delete(change.subject)
@@ -58,14 +73,13 @@ export class Changes {
    * @param {Promise<unknown> | undefined} earlier
    * @param {Change} change
    */
-  async #makeAfter(earlier, { action, send, question }) {
+  async #makeAfter(earlier, { action, send }) {
     const notice = element('div', { className: 'pending', role: 'status' }, element('p', {}, element('b', {}, action), ' is pending. Wait for its outcome.'))
     $('#changes').prepend(notice)
     try {
       await earlier
-      const text = await question?.()
-      if (this.#signal.aborted || (text && !confirm(text))) return false
-      await settle(send)
+      if (this.#signal.aborted) return false
+      await settle((options) => send(this.#tally, options))
       return true
     } catch (error) {
       if (!this.#signal.aborted) showFailure(action, error)
@@ -76,7 +90,7 @@ export class Changes {
   }
 }
 
-/** @param {Change["send"]} send is repeated with its key while its outcome is unknown */
+/** @param {(options: {idempotencyKey?: string}) => Promise<unknown>} send is repeated with its key while its outcome is unknown */
 async function settle(send) {
   for (let options = {}; ;) {
     try {
@@ -97,6 +111,10 @@ function showFailure(action, { definite, message }) {
   const [className, outcome] = definite === false
     ? ['unknown', ' may or may not have been applied. Check the counter before you try again.']
     : ['failed', ` failed, and nothing was changed: ${message}`]
-  const notice = element('div', { className, role: 'alert' }, element('p', {}, element('b', {}, action), outcome), element('button', { onclick: () => notice.remove() }, 'Dismiss'))
+  const dismiss = () => {
+    notice.remove()
+    recoverFocus()
+  }
+  const notice = element('div', { className, role: 'alert' }, element('p', {}, element('b', {}, action), outcome), element('button', { onclick: dismiss }, 'Dismiss'))
   $('#changes').prepend(notice)
 }

@@ -1,16 +1,3 @@
-// For how long rows keep their places after the pointer has moved or clicked among them.
-const STEADY_MS = 2000
-/** @type {{area?: Element, untilMs: number}} */
-let aimedAt = { untilMs: 0 }
-for (const type of ['pointermove', 'pointerdown']) {
-  addEventListener(type, ({ target }) => {
-    aimedAt = { area: target.closest?.('ul, ol')?.closest('.steady'), untilMs: performance.now() + STEADY_MS }
-  })
-}
-
-/** @type {(list: Element) => boolean} whether its rows keep their places now */
-export const isAimedAt = (list) => list.children.length > 0 && Boolean(aimedAt.area?.contains(list)) && performance.now() < aimedAt.untilMs
-
 /** @type {(selector: string) => HTMLElement} */
 export const $ = (selector) => document.querySelector(selector)
 
@@ -37,11 +24,14 @@ export function write(place, text) {
   if (place.textContent !== text) place.textContent = text
 }
 
+/** If the element with the focus is gone, gives the focus to the title of what is open. */
+export function recoverFocus() {
+  if (document.activeElement === document.body) ($('.opened:not([hidden]) h2') ?? $('h1 a')).focus({ preventScroll: true })
+}
+
 /**
  * Shows one row for each item. A row stays while its ID does, so it keeps the focus and a click.
- *
- * Within an element of the class "steady", no row comes, goes or moves while the user aims at one,
- * because a click would hit another item. The row of an item that is gone is disabled instead.
+ * If the row with the focus is removed, the row that takes its place gets the focus.
  *
  * @template Item
  * @param {HTMLElement} list
@@ -52,11 +42,8 @@ export function write(place, text) {
  */
 export function showRows(list, items, idOf, create, update) {
   const ids = new Set(items.map(idOf))
-  for (const row of list.children) row.inert = !ids.has(row.dataset.id)
-  if (isAimedAt(list)) {
-    for (const row of list.children) if (!row.inert) update(row, items.find((item) => idOf(item) === row.dataset.id))
-    return
-  }
+  const focused = document.activeElement
+  const place = [...list.children].findIndex((row) => row.contains(focused))
   for (const row of [...list.children]) if (!ids.has(row.dataset.id)) row.remove()
   const rows = new Map([...list.children].map((row) => [row.dataset.id, row]))
   items.forEach((item, i) => {
@@ -65,6 +52,10 @@ export function showRows(list, items, idOf, create, update) {
     if (list.children[i] !== row) list.insertBefore(row, list.children[i] ?? null)
     update(row, item)
   })
+  if (place < 0 || document.activeElement === focused) return
+  const heir = focused.isConnected ? focused : (list.children[place] ?? list.lastChild)?.querySelector('a, button')
+  heir?.focus({ preventScroll: true })
+  recoverFocus()
 }
 
 /**

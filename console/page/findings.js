@@ -47,8 +47,8 @@ export function showOutage(since) {
 const entryOf = ({ severity, text, next }) => ({ className: severity, title: severity[0].toUpperCase() + severity.slice(1), text, note: `Next: ${next}` })
 
 /**
- * The banner always takes the same space, because a page that moves makes a click hit another
- * button. It has room for the first entry, and its button unfolds all of them over the page.
+ * The banner always takes the same space, so that the page does not jump during an outage. It has
+ * room for the first entry, and its button unfolds all of them over the page.
  *
  * @param {Entry[]} entries
  */

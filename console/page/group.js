@@ -1,13 +1,13 @@
 import { NoChange } from './changes.js'
 import { Chart, History } from './chart.js'
-import { $, element, format, isAimedAt, repeat, showName, showRows, write } from './dom.js'
+import { HOLDS_PATH, consequenceOfSet, consequencesOfDelete } from './consequences.js'
+import { $, element, format, repeat, showName, showRows, write } from './dom.js'
 import { REFRESH_MS } from './pages.js'
-import { HOLDS_PATH, questionForDelete, questionForSet } from './questions.js'
 import { showContributors } from './rankings.js'
 
 /**
  * @typedef {object} Access how the caller reaches the cluster
- * @property {import('../../sdk/js/types/index.d.ts').Chat} tally
+ * @property {Pick<import('./changes.js').Client, 'watch' | 'getGroupCounters'>} tally
  * @property {import('./nodes.js').Nodes} nodes
  * @property {import('./nodes.js').Get} get
  * @property {import('./changes.js').Changes} changes
@@ -85,12 +85,7 @@ export class GroupView {
   async #submit(form) {
     const { elements } = form
     const [verb, key, value, ttl] = ['operation', 'key', 'value', 'ttl'].map((name) => elements[name].value)
-    const [tally, group, expiry] = [this.#tally, this.#group, ttl ? { ttl } : {}]
-    const change = verb === 'set'
-      ? { send: (options) => tally.set(group, key, BigInt(value), { ...options, ...expiry }), question: () => questionForSet(this.#get, group, key) }
-      : { send: (options) => tally[verb](group, key, { ...options, ...expiry, value: BigInt(value) }) }
-    const [title, preposition] = OPERATIONS[verb]
-    const applied = await this.#change(['counter', key], `${title} ${showName(key)} ${preposition} ${format(value)}`, change)
+    const applied = await this.#changeValue(verb, key, value, ttl)
     const untouched = elements.key.value === key && elements.value.value === value
     // The operation stays, so that the next amount of an increase is not set by mistake.
     if (applied && untouched && !this.#signal.aborted) for (const input of form.querySelectorAll('input')) input.value = ''
@@ -102,18 +97,30 @@ export class GroupView {
     this.#show()
   }
 
-  /** @type {(target: ['counter' | 'hold', string]) => string} */
-  #subject = (target) => JSON.stringify([this.#group, ...target])
+  /**
+   * @param {keyof typeof OPERATIONS} operation
+   * @param {string} key
+   * @param {string} value
+   * @param {string} [ttl]
+   */
+  #changeValue(operation, key, value, ttl) {
+    const [group, expiry, [verb, preposition]] = [this.#group, ttl ? { ttl } : {}, OPERATIONS[operation]]
+    return this.#change(['counter', key], verb, `${showName(key)} ${preposition} ${format(value)}`, {
+      consequences: [operation === 'set' ? consequenceOfSet(this.#get, group, key) : '', ttl ? `The counter then expires after ${ttl}.` : ''],
+      send: (tally, options) => (operation === 'set'
+        ? tally.set(group, key, BigInt(value), { ...options, ...expiry })
+        : tally[operation](group, key, { ...options, ...expiry, value: BigInt(value) })),
+    })
+  }
 
   /**
    * @param {['counter' | 'hold', string]} target
-   * @param {string} action
-   * @param {Omit<import('./changes.js').Change, 'subject' | 'action'>} change
+   * @param {string} verb
+   * @param {string} object of the verb, without the group
+   * @param {Pick<import('./changes.js').Change, 'consequences' | 'send'>} change
    */
-  async #change(target, action, change) {
-    const outcome = this.#changes.make({ ...change, subject: this.#subject(target), action: `${action} in ${showName(this.#group)}` })
-    this.#show()
-    const applied = await outcome
+  async #change(target, verb, object, change) {
+    const applied = await this.#changes.make({ ...change, verb, subject: JSON.stringify([this.#group, ...target]), action: `${verb} ${object} in ${showName(this.#group)}` })
     if (applied && target[0] === 'hold') this.#holds = { ...this.#holds, holds: this.#holds.holds.filter(({ hold }) => hold !== target[1]) }
     this.#show()
     this.#read()
@@ -133,11 +140,9 @@ export class GroupView {
       write(row.querySelector('output'), format(this.#counters.get(key).value))
       write(row.querySelector('small'), Object.hasOwn(this.#expires, key) ? `expires ${remaining(this.#expires[key])}` : '')
       row.firstChild.ariaPressed = key === this.#chosen?.key
-      this.#markPending(row, ['counter', key])
     })
     const form = $('#edit')
     write(form.querySelector('button'), OPERATIONS[form.elements.operation.value]?.[0] ?? '')
-    this.#markPending(form, ['counter', form.elements.key.value])
     this.#showHolds()
 
     const isKnown = this.#counters && this.#lastRead && !this.#mayBeOld
@@ -146,16 +151,6 @@ export class GroupView {
     write($('#old'), isOld ? 'These values may be old.' : '')
     $('#group').classList.toggle('old', isOld)
     if (!this.#counters?.has(this.#chosen?.key)) this.#choose(keys[0])
-  }
-
-  /**
-   * Unlike the attribute disabled, this leaves the keyboard's focus on a button.
-   *
-   * @param {HTMLElement} place
-   * @param {['counter' | 'hold', string]} target
-   */
-  #markPending(place, target) {
-    for (const button of place.querySelectorAll('button:not(.key, .step)')) button.ariaDisabled = this.#changes.isPending(this.#subject(target))
   }
 
   /** @param {string} [key] */
@@ -179,19 +174,21 @@ export class GroupView {
   }
 
   #row(key) {
-    const [tally, group, name] = [this.#tally, this.#group, showName(key)]
-    const button = (verb, text, title, onclick, className = '') => element('button', { className, hidden: !this.#may(verb), ariaLabel: `${title} ${name}`, title, onclick }, text)
-    const change = (verb, title, how) => this.#change(['counter', key], `${title} ${name}`, { ...how, send: (options) => tally[verb](group, key, options) })
-    // If a pending click blocked the next one, the result of a double click would depend on the latency.
-    const step = (verb, text, title) => button(verb, text, title, () => change(verb, title, { everyClick: true }), 'step')
+    const [group, name] = [this.#group, showName(key)]
+    const button = (operation, text, title, onclick) => element('button', { hidden: !this.#may(operation), ariaLabel: `${title} ${name}`, title, onclick }, text)
+    const step = (operation, text) => button(operation, text, OPERATIONS[operation][0], () => this.#changeValue(operation, key, '1'))
+    const remove = () => this.#change(['counter', key], 'Delete', `the counter ${name}`, {
+      consequences: consequencesOfDelete(this.#get, group, key),
+      send: (tally, options) => tally.delete(group, key, options),
+    })
     return element('li', {},
       element('button', { className: 'key', title: 'Show its chart and contributors', onclick: () => this.#choose(key) }, element('b', {}, name), element('small')),
       element('output', { className: 'number', ariaLive: 'off' }),
       element('span', { className: 'buttons' },
-        step('decrease', '−', 'Decrease'),
-        step('increase', '+', 'Increase'),
+        step('decrease', '−'),
+        step('increase', '+'),
         element('button', { hidden: $('#edit').hidden, ariaLabel: `Edit ${name}`, title: 'Set it, or change it by any amount', onclick: () => this.#edit(key) }, 'Edit'),
-        button('delete', 'Delete', 'Delete', () => change('delete', 'Delete', { question: () => questionForDelete(this.#get, group, key) }))))
+        button('delete', 'Delete', 'Delete', remove)))
   }
 
   /** @param {string} key */
@@ -218,24 +215,24 @@ export class GroupView {
   }
 
   #showHolds() {
-    const [tally, group, { holds, next }] = [this.#tally, this.#group, this.#holds]
-    const release = async (hold, options) => {
+    const [group, { holds, next }] = [this.#group, this.#holds]
+    const release = async (tally, hold, options) => {
       const existed = await tally.releaseHold(group, hold, options)
       if (!existed) throw new NoChange('the hold had already been confirmed or released, or had expired')
     }
-    const end = (text, hold, send) => element('button', { ariaLabel: `${text} ${showName(hold)}`, onclick: () => this.#change(['hold', hold], `${text} the hold ${showName(hold)}`, { send }) }, text)
+    const end = (verb, hold, effect, send) => {
+      const consequences = () => [`This ${effect}: ${this.#holds.holds.filter((part) => part.hold === hold).map(describeHold).join(', ')}.`]
+      const onclick = () => this.#change(['hold', hold], verb, `the hold ${showName(hold)}`, { consequences: consequences(), send })
+      return element('button', { ariaLabel: `${verb} ${showName(hold)}`, onclick }, verb)
+    }
     const create = ({ hold }) => element('li', {},
       element('p', {}, element('b', {}, showName(hold)), element('small')),
       element('span', { className: 'buttons', hidden: !this.#may('increase') && !this.#may('decrease') },
-        end('Confirm', hold, (options) => tally.confirmHold(group, hold, options)),
-        end('Release', hold, (options) => release(hold, options))))
-    const update = (row, { hold, key, value, expires }) => {
-      write(row.querySelector('small'), `${showName(key)} ${value > 0 ? '+' : '−'}${format(value.replace('-', ''))}, expires ${remaining(expires)}`)
-      this.#markPending(row, ['hold', hold])
-    }
+        end('Confirm', hold, 'keeps its change for good', (tally, options) => tally.confirmHold(group, hold, options)),
+        end('Release', hold, 'undoes its change', (tally, options) => release(tally, hold, options))))
+    const update = (row, part) => write(row.querySelector('small'), `${describeHold(part)}, expires ${remaining(part.expires)}`)
     const idOf = ({ hold, key }) => JSON.stringify([hold, key]) // a hold can cover several counters
-    // While rows keep their places, a hold that belongs in the other list has not ended.
-    const show = (list, part) => showRows(list, isAimedAt(list) ? holds : part, idOf, create, update)
+    const show = (list, some) => showRows(list, some, idOf, create, update)
     show($('#holds > ul'), holds.slice(0, HOLDS_UNFOLDED))
     show($('#holds details ul'), holds.slice(HOLDS_UNFOLDED))
     write($('#holds summary'), `${$('#holds details ul').children.length} more${next ? `, of over ${HOLDS_MAX} in all` : ''}`)
@@ -243,6 +240,9 @@ export class GroupView {
     $('#holds').hidden = !$('#holds li')
   }
 }
+
+/** @type {(part: {key: string, value: string}) => string} what a hold has done to one counter */
+const describeHold = ({ key, value }) => `${showName(key)} ${value > 0 ? '+' : '−'}${format(value.replace('-', ''))}`
 
 function remaining(time) {
   const seconds = Math.max(0, Math.round((new Date(time) - Date.now()) / 1000))

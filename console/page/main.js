@@ -12,12 +12,13 @@ import { Claims } from './token.js'
 import { USAGE_HASH, showUsage } from './usage.js'
 
 const base = new URL('..', location.href).href
-const members = $('meta[name=members]').content.split(' ').filter(Boolean)
-const nodes = new Nodes([base, ...members])
+const nodes = new Nodes(base)
 const emptyDashboard = $('#dashboard').cloneNode(true)
 let session = new AbortController()
 /** @type {Changes | undefined} of the session */
 let changes
+/** @type {number | undefined} marks the entries that the session adds to the browser's history, once it shows data */
+let visit
 
 /** Begins a session, which ends when another one begins. The token is only in its closures. */
 function begin(token) {
@@ -29,7 +30,8 @@ function begin(token) {
   signal.addEventListener('abort', () => tally.destroy())
   const get = nodes.reader(token, (why) => !signal.aborted && askForToken(token && `The nodes do not accept this token: ${why}`))
   const claims = new Claims(token)
-  changes = new Changes(signal)
+  changes = new Changes(tally, signal)
+  const reads = { watch: tally.watch.bind(tally), getGroupCounters: tally.getGroupCounters.bind(tally) }
 
   const checked = async () => {
     await nodes.check()
@@ -56,7 +58,7 @@ function begin(token) {
         refusal = `This token does not show the cluster: ${error.message}.`
       }
       if (signal.aborted) return
-      if (!view) start({ tally, nodes, get, changes, may: claims.may }, signal)
+      if (!view) start({ tally: reads, nodes, get, changes, may: claims.may }, signal)
       $('#sign-out').hidden = !token
       write($('#holder'), claims.holder)
       $('#dashboard').classList.toggle('limited', Boolean(refusal))
@@ -77,6 +79,7 @@ function begin(token) {
  */
 function start(access, signal) {
   const { get } = access
+  visit = Date.now()
   $('#entrance').hidden = true
   $('#dashboard').hidden = false
   listGroups(get, signal)
@@ -87,6 +90,7 @@ function start(access, signal) {
   const open = () => {
     view.abort()
     view = new AbortController()
+    history.replaceState(visit, '')
     const [section, hash] = [['usage', USAGE_HASH], ['ranking', RANKING_HASH]].find(([, hash]) => location.hash.startsWith(hash)) ?? ['group', '#']
     const name = decode(location.hash.slice(hash.length))
     const isOpen = name !== '' || section === 'usage'
@@ -116,6 +120,8 @@ function askForToken(problem = '') {
   const unsettled = changes?.unsettled
   const warning = unsettled ? `The outcome of ${plural(unsettled, 'change')} is unknown. Check the counters before you try again.` : ''
   session.abort()
+  if (visit) clearAddress() // otherwise it is a link that the user wants to follow
+  visit = undefined
   $('#dashboard').replaceWith(emptyDashboard.cloneNode(true))
   document.title = 'Tally'
   $('#sign-out').hidden = true
@@ -124,6 +130,9 @@ function askForToken(problem = '') {
   $('#sign-in [role=alert]').textContent = [warning, problem].filter(Boolean).join(' ')
   $('#sign-in input').focus()
 }
+
+/** The address names the open group. */
+const clearAddress = () => history.replaceState(null, '', location.pathname)
 
 function showConnection() {
   const { current, state } = nodes
@@ -145,8 +154,7 @@ $('#sign-in').addEventListener('submit', (event) => {
     askForToken(error.message)
   }
 })
-$('#sign-out').addEventListener('click', () => {
-  askForToken()
-  history.replaceState(null, '', location.pathname) // the address names the open group
-})
+$('#sign-out').addEventListener('click', () => askForToken())
+// The button Back must not bring up the groups of a session that has ended.
+addEventListener('popstate', ({ state }) => state && state !== visit && clearAddress())
 begin()

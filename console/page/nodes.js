@@ -19,16 +19,16 @@ const BEST_FIRST = ['ready', 'waiting', 'foreign', 'down']
  * ready. So the page also leaves a node that still answers, but is cut off from the others.
  */
 export class Nodes {
-  #urls
+  /** @type {string[]} their URLs, as the current node has last reported them */
+  #members = []
   #left = new AbortController()
   #reads = new AbortController()
   /** @type {State} of the current node, at the last check */
   state = 'down'
 
-  /** @param {string[]} urls beginning with the URL of the node that serves this page */
-  constructor(urls) {
-    this.#urls = [...new Set(urls.map((url) => url.replace(/\/+$/, '')))]
-    this.first = this.current = this.#urls[0]
+  /** @param {string} url of the node that serves this page */
+  constructor(url) {
+    this.first = this.current = trim(url)
   }
 
   /**
@@ -69,7 +69,11 @@ export class Nodes {
 
   /** Moves to another node if that is in a better state than the current one. */
   async check() {
-    const states = new Map([[this.current, await ask(this.current)]])
+    const [own, members] = await Promise.all([ask(this.current), askForMembers(this.current)])
+    // A node that is not ready may have restarted, and then knows only some of the members.
+    if (members) this.#members = [...new Set(own === 'ready' ? members : [...this.#members, ...members])]
+    const urls = [...new Set([this.first, ...this.#members, this.current])]
+    const states = new Map([[this.current, own]])
     const isSilent = states.get(this.current) === 'down'
     if (isSilent) {
       // Reads that began while the node was ready may hold all connections. Ask again without them.
@@ -77,7 +81,7 @@ export class Nodes {
       this.#reads = new AbortController()
     }
     if (states.get(this.current) !== 'ready') {
-      await Promise.all(this.#urls.filter((url) => isSilent || url !== this.current).map(async (url) => states.set(url, await ask(url))))
+      await Promise.all(urls.filter((url) => isSilent || url !== this.current).map(async (url) => states.set(url, await ask(url))))
     }
     const [[best, state]] = [...states].sort(([, a], [, b]) => BEST_FIRST.indexOf(a) - BEST_FIRST.indexOf(b))
     this.state = state
@@ -87,6 +91,14 @@ export class Nodes {
     this.#left = new AbortController()
   }
 }
+
+/** @type {(url: string) => string} */
+const trim = (url) => url.replace(/\/+$/, '')
+
+/** @type {(url: string) => Promise<string[] | undefined>} */
+const askForMembers = (url) => fetch(`${url}/console/members.json`, { signal: AbortSignal.timeout(ANSWER_MS), cache: 'no-store' })
+  .then(async (reply) => (await reply.json()).members.map(trim))
+  .catch(() => undefined)
 
 /** @type {(url: string) => Promise<State>} */
 async function ask(url) {

@@ -12,6 +12,7 @@ import axe from 'axe-core'
 import { connect } from '../../src/index.js'
 import { launch, missingForBrowser } from './chromium.js'
 import { Cluster, skipFor } from './cluster.js'
+import { answer, newPage, noneIsPending, routeChanges } from './console.js'
 
 describe('the console', skipFor(missingForBrowser()), () => {
   /** @type {import('playwright-core').Browser} */
@@ -26,10 +27,7 @@ describe('the console', skipFor(missingForBrowser()), () => {
    * @param {string} url
    */
   async function open(t, url) {
-    const page = await browser.newPage()
-    t.after(() => page.close())
-    page.on('pageerror', (error) => assert.fail(error))
-    page.on('console', (message) => assert.doesNotMatch(message.text(), /Content Security Policy|Trusted/))
+    const page = await newPage(t, browser)
     await page.goto(`${url}/console/`)
     return page
   }
@@ -82,14 +80,17 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.getByLabel('Value').fill('41')
       await page.getByLabel('Expires after').fill('2h')
       await page.keyboard.press('Enter')
+      assert.equal(await answer(page), `Set <b>likes</b> to 41 in ${group}?\nThe counter then expires after 2h.`)
       await page.getByText('expires in').waitFor()
       await page.getByRole('button', { name: 'Increase' }).press('Enter')
+      await answer(page)
       await page.locator('#counters output', { hasText: '42' }).waitFor()
       assert.deepEqual(await tally.get(group), { '<b>likes</b>': 42 })
       assert.equal(await page.locator('main img, #group b b, #group h3 b').count(), 0)
 
       await tally.increase(group, '<b>likes</b>', { value: 3, hold: 'order', ttl: '1h' })
       await page.getByRole('button', { name: 'Release order' }).click()
+      await answer(page)
       await page.locator('#counters output', { hasText: '42' }).waitFor()
 
       await page.getByRole('button', { name: 'Sign out' }).click()
@@ -129,6 +130,8 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await audit('#ranking li')
       await page.locator('#ranking li a').click()
       await audit('#contributors li')
+      await page.getByRole('button', { name: 'Delete likes' }).click()
+      await audit('dialog .main[aria-disabled=false]')
     })
 
     test('says that a shortened token is not valid', async (t) => {
@@ -149,6 +152,7 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.getByRole('searchbox').fill('room:1')
       await page.keyboard.press('Enter')
       await page.getByRole('button', { name: 'Increase likes' }).click()
+      await answer(page)
       await page.locator('#counters output', { hasText: '6' }).waitFor()
       assert.deepEqual(await page.locator('#group .buttons button:visible, #edit option, .admin:visible').allTextContents(), ['+', 'Edit', 'Increase by'])
     })
@@ -219,24 +223,22 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.locator('#contributors li', { hasText: '1bob1' }).waitFor()
     })
 
-    test('asks before it sets a counter that has contributors', async (t) => {
+    test('warns before it sets a counter that has contributors', async (t) => {
       await tally.contribute('poll:1', 'yes', { user: 'ann' })
       const page = await open(t, cluster.nodes.n1)
       await page.goto(`${cluster.nodes.n1}/console/#poll%3A1`)
       await signIn(page, admin)
-      const set = async (/** @type {string} */ value) => {
+      const set = async (/** @type {string} */ value, /** @type {'confirm' | 'cancel'} */ how) => {
         await page.getByLabel('Counter', { exact: true }).fill('yes')
         await page.getByLabel('Value').fill(value)
-        const dialog = page.waitForEvent('dialog')
-        page.keyboard.press('Enter').catch(() => {}) // it can wait for the dialog
-        assert.match((await dialog).message(), /yes has 1 contributor\./)
-        return dialog
+        await page.keyboard.press('Enter')
+        assert.match(await answer(page, how), /has 1 contributor\./)
       }
       /** @type {(string | null)[]} */
       const changes = []
       page.on('request', (request) => request.method() === 'GET' || changes.push(request.postData()))
-      await (await set('555')).dismiss()
-      await (await set('777')).accept()
+      await set('555', 'cancel')
+      await set('777', 'confirm')
       await page.locator('#counters output', { hasText: '777' }).waitFor()
       assert.doesNotMatch(changes.join(), /"555"/)
       assert.match(changes.join(), /"777"/)
@@ -306,6 +308,7 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.getByText('97 more, of over 100 in all').waitFor()
       assert.equal(await page.locator('#holds li:visible').count(), 3)
       await release.click()
+      await answer(page)
       await release.waitFor({ state: 'detached' })
     })
 
@@ -342,69 +345,16 @@ describe('the console', skipFor(missingForBrowser()), () => {
       return page
     }
 
-    /** Returns a function that clicks where a button is now, as a person does who cannot react in time. */
-    async function aimAt(/** @type {import('playwright-core').Locator} */ button) {
-      await button.hover()
-      const { x, y, width, height } = await button.boundingBox() ?? assert.fail('the button is hidden')
-      return () => button.page().mouse.click(x + width / 2, y + height / 2)
-    }
-
-    /** @type {(page: import('playwright-core').Page, handle: (route: import('playwright-core').Route) => unknown) => Promise<unknown>} */
-    const routeChanges = (page, handle) => page.route(/\/v1\/(batch|groups\/)/, (route) => (route.request().method() === 'GET' ? route.continue() : handle(route)))
-    const noneIsPending = (/** @type {import('playwright-core').Page} */ page) => page.locator('#changes .pending').first().waitFor({ state: 'detached' })
-
-    test('ends one hold for two clicks, and says if a hold has ended already', async (t) => {
-      for (const hold of ['a', 'b', 'c', 'd']) await tally.increase('seats', 'sold', { hold, ttl: '1h' })
+    test('says if a hold has ended already', async (t) => {
+      await tally.increase('seats', 'sold', { hold: 'c', ttl: '1h' })
       const page = await openGroup(t, 'seats')
-      await page.getByRole('button', { name: 'Release a' }).waitFor()
-      // However slow this machine is, the page takes the clicks for quick ones.
-      await page.evaluate('{ const now = performance.now(); performance.now = () => now }')
-      for (const [name, first] of [['Release a', 'a'], ['Confirm b', 'b']]) {
-        const click = await aimAt(page.getByRole('button', { name }))
-        await click()
-        await page.locator(`#holds li:not([inert]) b:text-is("${first}")`).waitFor({ state: 'detached' })
-        await click()
-        await noneIsPending(page)
-      }
-      const left = []
-      for await (const { hold } of tally.holds('seats')) left.push(hold)
-      assert.deepEqual(left.sort(), ['c', 'd'])
-
       await routeChanges(page, (route) => tally.confirmHold('seats', 'c').catch(() => {}).then(() => route.continue()))
       await page.setViewportSize({ width: 360, height: 300 })
       await page.getByRole('button', { name: 'Release c' }).click()
+      await answer(page)
       const error = page.getByRole('alert').filter({ hasText: 'Release the hold c in seats failed, and nothing was changed: the hold had already been confirmed' })
       const { y, height } = await error.boundingBox() ?? assert.fail('the error is hidden')
       assert.ok(y >= 0 && y + height <= 300, 'the error is out of view')
-    })
-
-    test('does not gray out a hold that will move up from the folded list', async (t) => {
-      for (const hold of ['a', 'b', 'c', 'd']) await tally.increase('queue', 'sold', { hold, ttl: '1h' })
-      const page = await openGroup(t, 'queue')
-      await page.getByText('1 more').click()
-      await page.evaluate('{ const now = performance.now(); performance.now = () => now }')
-      await page.getByRole('button', { name: 'Release a' }).click()
-      await page.locator('#holds li[inert] b:text-is("a")').waitFor()
-      assert.deepEqual(await page.locator('#holds li:not([inert]) b, #holds summary').allTextContents(), ['b', 'c', '1 more', 'd'])
-    })
-
-    test('sets once for a double click', async (t) => {
-      await tally.set('twice', 'likes', 1)
-      const page = await openGroup(t, 'twice')
-      let respond = () => {}
-      const mayRespond = new Promise((resolve) => (respond = () => resolve(undefined)))
-      await routeChanges(page, async (route) => route.fulfill({ response: await route.fetch().finally(() => mayRespond) }))
-      await page.getByLabel('Counter', { exact: true }).fill('likes')
-      await page.getByLabel('Value').fill('100')
-      const click = await aimAt(page.locator('#edit button'))
-      await click()
-      await click()
-      await page.locator('#counters output', { hasText: '100' }).waitFor()
-      await tally.increase('twice', 'likes', { value: 3 })
-      assert.equal(await page.locator('#changes .pending').count(), 1)
-      respond()
-      await noneIsPending(page)
-      assert.deepEqual(await tally.get('twice'), { likes: 103 })
     })
 
     test('shows a change as pending, and settles it with its key', async (t) => {
@@ -413,35 +363,13 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.clock.install()
       await routeChanges(page, (route) => route.fetch().then(() => route.abort()).catch(() => {}))
       await page.getByRole('button', { name: 'Increase likes' }).click()
-      await page.getByText('Increase likes in doubt is pending').waitFor()
+      await answer(page)
+      await page.getByText('Increase likes by 1 in doubt is pending').waitFor()
       await page.locator('#counters output', { hasText: '1' }).waitFor()
       await page.clock.fastForward(20_000) // the call times out
       await page.unrouteAll()
       await noneIsPending(page)
       assert.deepEqual([await page.locator('#changes').innerText(), await tally.get('doubt')], ['', { likes: 1 }])
-    })
-
-    test('counts both clicks of a double click on +, however slow the node is', async (t) => {
-      await tally.set('double', 'likes', 0)
-      const page = await openGroup(t, 'double')
-      const plus = page.getByRole('button', { name: 'Increase likes' })
-      // The button is in the corner in which the notices appear.
-      await page.setViewportSize({ width: 360, height: 300 })
-      await plus.evaluate((button) => button.scrollIntoView({ block: 'end' }))
-      await page.mouse.wheel(0, 20)
-      let respond = () => {}
-      const mayRespond = new Promise((resolve) => (respond = () => resolve(undefined)))
-      await routeChanges(page, (route) => mayRespond.then(() => route.continue()))
-      await plus.dblclick()
-      assert.equal(await page.locator('#changes .pending').count(), 2)
-      assert.equal(await page.evaluate(() => dispatchEvent(new Event('beforeunload', { cancelable: true }))), false, 'the page warns before it is left')
-      respond()
-      await noneIsPending(page)
-      assert.deepEqual(await tally.get('double'), { likes: 2 })
-
-      await plus.dblclick({ delay: 200 })
-      await noneIsPending(page)
-      assert.deepEqual(await tally.get('double'), { likes: 4 })
     })
 
     test('changes a counter by the difference, as the refusal of a set advises', async (t) => {
@@ -451,7 +379,8 @@ describe('the console', skipFor(missingForBrowser()), () => {
       const submit = async (/** @type {string} */ value) => {
         await page.getByRole('button', { name: 'Edit seats' }).click()
         await page.getByLabel('Value').fill(value)
-        await page.locator('#edit button').dblclick()
+        await page.locator('#edit button').click()
+        await answer(page)
         await noneIsPending(page)
       }
       await submit('348')
@@ -471,31 +400,29 @@ describe('the console', skipFor(missingForBrowser()), () => {
       for (const hold of ['order-1', 'order-2']) await tally.increase('doomed', 'sold', { hold, ttl: '1h' })
       for (const [i, user] of ['ann', 'bob', 'cy', 'di', 'ed'].entries()) await tally.contribute('doomed', 'gifts', { user, value: 9 - i })
       const page = await openGroup(t, 'doomed')
-      const ask = async (/** @type {string} */ key, /** @type {'accept' | 'dismiss'} */ answer) => {
-        const [question] = await Promise.all([
-          page.waitForEvent('dialog').then((dialog) => dialog[answer]().then(() => dialog.message())),
-          page.getByRole('button', { name: `Delete ${key}` }).click(),
-        ])
+      const ask = async (/** @type {string} */ key, /** @type {'confirm' | 'cancel'} */ how) => {
+        await page.getByRole('button', { name: `Delete ${key}` }).click()
+        const question = await answer(page, how)
         await noneIsPending(page)
         return question
       }
-      assert.equal(await ask('plain', 'dismiss'), 'Delete the counter plain in doomed?')
-      assert.match(await ask('sold', 'dismiss'), /^Delete the counter sold in doomed\?\s+This also deletes 2 open holds, .*: order-\d, order-\d\.$/)
-      assert.match(await ask('gifts', 'accept'), /\?\s+This also deletes the contributions of 5 users: ann, bob, cy and 2 more\.$/)
+      assert.equal(await ask('plain', 'cancel'), 'Delete the counter plain in doomed?')
+      assert.match(await ask('sold', 'cancel'), /^Delete the counter sold in doomed\?\s+This also deletes 2 open holds, .*: order-\d, order-\d\.$/)
+      assert.match(await ask('gifts', 'confirm'), /\?\s+This also deletes the contributions of 5 users: ann, bob, cy and 2 more\.$/)
       assert.deepEqual(await tally.get('doomed'), { plain: 1, sold: 2 })
 
       await tally.batchGroupCounters({ operations: Array.from({ length: 1000 }, (_, i) => ({ op: 'increase', groupID: 'doomed', counters: { sold: 1 }, hold: `more-${i}`, ttl: '1h' })) })
-      assert.match(await ask('sold', 'dismiss'), /1,000 open holds.* and 997 more\. Only the first 1,000 holds of the group were read/)
+      assert.match(await ask('sold', 'cancel'), /1,000 open holds.* and 997 more\. Only the first 1,000 holds of the group were read/)
       await page.route(/\/(holds|contributions)\?/, (route) => route.abort())
-      assert.match(await ask('plain', 'dismiss'), /holds cannot be read.*contributors cannot be read/s)
+      assert.match(await ask('plain', 'cancel'), /holds cannot be read.*contributors cannot be read/s)
     })
 
     test('says why a counter stays whose hold also covers another counter', async (t) => {
       await tally.increaseGroupCounters({ groupID: 'pair', counters: { seats: 1, meals: 1 }, hold: 'order', ttl: '1h' })
       const page = await openGroup(t, 'pair')
-      page.on('dialog', (dialog) => dialog.accept())
       await page.getByRole('button', { name: 'Delete seats' }).click()
-      await page.getByText(/Delete seats in pair failed, and nothing was changed: .*holds/).waitFor()
+      await answer(page)
+      await page.getByText(/Delete the counter seats in pair failed, and nothing was changed: .*holds/).waitFor()
       assert.deepEqual(await tally.get('pair'), { seats: 1, meals: 1 })
     })
 
@@ -509,9 +436,11 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.getByLabel('Value').fill('4712')
       await page.getByLabel('Expires after').fill('soon')
       await page.keyboard.press('Enter')
+      await answer(page)
       await page.getByText('Set salary to 4,712 in payroll failed').waitFor()
       await routeChanges(page, (route) => route.fetch().then(() => route.abort()).catch(() => {}))
       await page.getByRole('button', { name: 'Increase salary' }).click()
+      await answer(page)
       await page.locator('#counters output', { hasText: '4,711' }).waitFor()
 
       // The HTML includes hidden elements.
@@ -523,6 +452,28 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.getByText('does not list these groups').waitFor()
       await isClean()
       assert.equal(await page.getByLabel('Value').inputValue(), '')
+    })
+
+    test('leaves no ID in the address when a session ends, or in those before it', async (t) => {
+      for (const group of ['former', 'latter']) await tally.set(group, 'likes', 1)
+      const page = await openGroup(t, 'former')
+      await page.evaluate("location.hash = 'latter'")
+      await page.getByRole('heading', { name: 'latter' }).waitFor()
+      await page.getByRole('button', { name: 'Sign out' }).click()
+      assert.equal(await page.evaluate('location.hash'), '')
+      await page.evaluate(() => new Promise((resolve) => {
+        addEventListener('popstate', resolve)
+        history.back()
+      }))
+      assert.equal(await page.evaluate('location.hash'), '')
+
+      // The token expires while a dialog is open.
+      await page.evaluate("location.hash = 'latter'")
+      await signIn(page, admin)
+      await page.getByRole('button', { name: 'Increase likes' }).click()
+      await page.route('**/v1/cluster?', (route) => route.fulfill({ status: 401, json: { code: 'unauthenticated', detail: 'the token expired' } }))
+      await page.getByText('the token expired').waitFor()
+      assert.doesNotMatch(`${await page.evaluate('location.hash')} ${await page.content()}`, /latter|<dialog/)
     })
 
     test('keeps its buttons in place while findings and outages come and go', async (t) => {
@@ -555,14 +506,6 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.route(everything, (route) => route.abort())
       await page.locator('.stale:has(#findings .critical) #group.old').waitFor()
       assert.deepEqual(await places(), before)
-      const click = await aimAt(release)
-      await page.unroute(everything)
-      await page.locator('#findings .well').waitFor()
-      await click()
-      await noneIsPending(page)
-      const left = []
-      for await (const { hold } of tally.holds('steady')) left.push(hold)
-      assert.deepEqual(left.sort(), ['a', 'c'])
     })
 
     test('counts a click once while both followers are frozen', async (t) => {
@@ -579,6 +522,7 @@ describe('the console', skipFor(missingForBrowser()), () => {
         await route.continue().catch(() => {})
       })
       await page.getByRole('button', { name: 'Increase likes' }).click()
+      await answer(page)
       try {
         await page.getByText(`${new URL(leader?.url ?? '').host} is not ready`).waitFor()
         await page.locator('#group.old').waitFor()
@@ -620,25 +564,24 @@ describe('the console', skipFor(missingForBrowser()), () => {
     test('completes the change of a group that was left, and shows its error', async (t) => {
       await tally.set('left', 'likes', 1)
       const page = await openGroup(t, 'left')
-      page.on('dialog', (dialog) => dialog.accept())
-      // The user opens another group while the page waits for the contributors.
-      await page.route(/contributions\?.*limit=1$/, async (route) => {
+      await routeChanges(page, async (route) => {
         await page.goto(`${cluster.nodes.n1}/console/#other`)
         await page.getByRole('heading', { name: 'other' }).waitFor()
-        await route.abort()
+        await route.continue()
       })
-      for (const ttl of ['', 'soon']) {
+      await tally.increase('left', 'held', { hold: 'order', ttl: '1h' })
+      for (const key of ['likes', 'held']) {
         await page.goto(`${cluster.nodes.n1}/console/#left`)
         await page.getByRole('heading', { name: 'left' }).waitFor()
-        await page.getByLabel('Counter', { exact: true }).fill('likes')
-        await page.getByLabel('Value').fill(ttl ? '8' : '7')
-        await page.getByLabel('Expires after').fill(ttl)
+        await page.getByLabel('Counter', { exact: true }).fill(key)
+        await page.getByLabel('Value').fill('7')
         await page.keyboard.press('Enter')
+        await answer(page)
         await page.getByRole('heading', { name: 'other' }).waitFor()
         await noneIsPending(page)
       }
-      await page.getByText('Set likes to 8 in left failed, and nothing was changed').waitFor()
-      assert.deepEqual(await tally.get('left'), { likes: 7 })
+      await page.getByText('Set held to 7 in left failed, and nothing was changed').waitFor()
+      assert.deepEqual(await tally.get('left'), { held: 1, likes: 7 })
     })
 
     test('tells names apart that differ in spaces, and breaks down a prefix', async (t) => {
@@ -680,6 +623,7 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.getByLabel('Counter', { exact: true }).fill('likes')
       await page.getByLabel('Value').fill('7')
       await page.keyboard.press('Enter')
+      await answer(page)
       await page.locator('#counters output', { hasText: '7' }).waitFor()
       await cluster.run('start', leader?.id ?? '')
       await page.getByText(`${leader?.id} answers again`).waitFor()
@@ -734,7 +678,8 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.getByText(`${new URL(n3).host} is not ready`).waitFor()
       await page.locator('#group', { hasText: /These values may be old.*9,999/s }).waitFor()
       await page.getByRole('button', { name: 'Increase likes' }).click()
-      await page.getByText('Increase likes in outage is pending').waitFor()
+      await answer(page)
+      await page.getByText('Increase likes by 1 in outage is pending').waitFor()
       await page.evaluate("location.hash = 'behind'")
       await page.locator('#group', { hasText: /^\s*behind.*(These values may be old|Not known yet)/s }).waitFor()
       assert.equal(await page.locator('#group:not(.old) output').count(), 0)
@@ -758,12 +703,7 @@ describe('the console', skipFor(missingForBrowser()), () => {
 
       await cluster.run('kill', 'n3')
       await page.getByText('No node answers').waitFor()
-      // The script starts no node without a quorum.
-      const { TALLY_TOKEN: _, ...env } = cluster.environment
-      const flags = [`--data-dir=${path.join(cluster.directory, 'n2/data')}`, '--node-id=n2', `--http-addr=${new URL(n2).host}`, `--peer-addr=127.0.0.1:${Number(env.TALLY_PEER_PORT) + 1}`]
-      const node = spawn(path.join(cluster.directory, 'tally'), ['serve', ...flags], { env, stdio: 'ignore' })
-      const ended = once(node, 'exit')
-      t.after(() => node.kill('SIGKILL') && ended)
+      startAlone(t, cluster, 2)
       // The node has not applied its log, so it does not know that this page belongs to a member.
       await page.getByRole('link', { name: 'Open its console' }).click()
       await signIn(page, admin)
@@ -772,6 +712,23 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.locator('#viewers', { hasText: 'on 1 of 3 nodes' }).waitFor()
       assert.doesNotMatch(await page.locator('#dashboard').innerText(), /\b0 B\b|No counters/)
     })
+  })
+
+  test('learns of the other nodes after it was loaded from a node that restarted alone', async (t) => {
+    const cluster = await Cluster.start()
+    t.after(() => cluster.end())
+    await cluster.run('down')
+    const node = startAlone(t, cluster, 1)
+    while (!(await fetch(`${cluster.nodes.n1}/livez`).catch(() => undefined))?.ok) await new Promise((resolve) => setTimeout(resolve, 50))
+    const page = await open(t, cluster.nodes.n1)
+    await page.locator('#connection.waiting').waitFor()
+    startAlone(t, cluster, 2)
+    startAlone(t, cluster, 3)
+    await page.locator('#health', { hasText: '3 of 3 up' }).waitFor()
+    await page.waitForResponse(async (response) => response.url().endsWith('/members.json') && (await response.json()).members.length === 3)
+    node.kill('SIGKILL')
+    await page.getByRole('row', { name: 'n1 does not answer' }).waitFor()
+    await page.locator('#connection.ready').waitFor()
   })
 
   test('leaves a node that is cut off from the others', async (t) => {
@@ -792,6 +749,22 @@ describe('the console', skipFor(missingForBrowser()), () => {
     await page.getByRole('row', { name: `${id} does not answer` }).waitFor()
   })
 })
+
+/**
+ * Restarts a node until the test ends. The script would start none without a quorum.
+ *
+ * @param {import('node:test').TestContext} t
+ * @param {Cluster} cluster
+ * @param {number} number
+ */
+function startAlone(t, { directory, environment, nodes }, number) {
+  const [id, { TALLY_TOKEN: _, ...env }] = [`n${number}`, environment]
+  const flags = [`--data-dir=${path.join(directory, id, 'data')}`, `--node-id=${id}`, `--http-addr=${new URL(nodes[id]).host}`, `--peer-addr=127.0.0.1:${Number(env.TALLY_PEER_PORT) + number - 1}`]
+  const node = spawn(path.join(directory, 'tally'), ['serve', ...flags], { env, stdio: 'ignore' })
+  const ended = once(node, 'exit')
+  t.after(() => node.kill('SIGKILL') && ended)
+  return node
+}
 
 /** Three nodes that reach each other through proxies. */
 class Network {

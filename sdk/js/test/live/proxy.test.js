@@ -13,6 +13,7 @@ import { connect } from '../../src/index.js'
 import { until } from '../fakenode.js'
 import { launch, missingForBrowser } from './chromium.js'
 import { Cluster, root, skipFor } from './cluster.js'
+import { answer } from './console.js'
 
 // TALLY_POLL=5m tries the longest long poll.
 const poll = process.env.TALLY_POLL ?? '100ms'
@@ -161,6 +162,7 @@ describe('behind a proxy', skipFor(missing ? `${missing} is missing` : missingFo
         await tally.set(`${name}-page`, 'likes', 0)
         await page.goto(`http://tally.test:${port}/tally/console#${name}-page`)
         await page.getByRole('button', { name: 'Increase likes' }).click()
+        await answer(page)
         await page.locator('#group output', { hasText: /^1$/ }).waitFor()
 
         // This page has made its own name resolve to the proxy.

@@ -1,5 +1,5 @@
-// What the page asks before a change that affects holds or contributions. Each question reads them
-// anew, because the page shows only some of them, and may have read those a while ago.
+// What a change does to holds and contributions. Each function reads them anew, because the page
+// shows only some of them, and may have read those a while ago.
 
 import { format, plural, showName } from './dom.js'
 import { CONTRIBUTIONS_PATH } from './rankings.js'
@@ -12,16 +12,15 @@ const NAMES_MAX = 3
  * @param {import('./nodes.js').Get} get
  * @param {string} group
  * @param {string} key
- * @returns {Promise<string | undefined>} undefined if the counter has no contributors
+ * @returns {Promise<string>} empty if the counter has no contributors
  */
-export async function questionForSet(get, group, key) {
-  const [place, name] = [showName(group), showName(key)]
+export async function consequenceOfSet(get, group, key) {
   try {
     const { count } = await get(CONTRIBUTIONS_PATH, { group, key, limit: 1 })
-    return count === 0 ? undefined : `In ${place}, the counter ${name} has ${plural(count, 'contributor')}. Their contributions stay, and are subtracted when they are removed. Set it anyway?`
+    return count === 0 ? '' : `The counter has ${plural(count, 'contributor')}. Their contributions stay, and are subtracted when they are removed.`
   } catch (error) {
-    if (error.reason === 'invalid_request') return undefined // the change gets the same answer
-    return `In ${place}, the contributors of ${name} cannot be read. If it has any, their contributions stay. Set it anyway?`
+    if (error.reason === 'invalid_request') return '' // the change gets the same answer
+    return 'Its contributors cannot be read. If it has any, their contributions stay.'
   }
 }
 
@@ -29,18 +28,17 @@ export async function questionForSet(get, group, key) {
  * @param {import('./nodes.js').Get} get
  * @param {string} group
  * @param {string} key
- * @returns {Promise<string>}
+ * @returns {Promise<string>[]} each is empty if there is nothing to say
  */
-export async function questionForDelete(get, group, key) {
-  const losses = await Promise.all([
+export function consequencesOfDelete(get, group, key) {
+  return [
     get(HOLDS_PATH, { group, limit: HOLDS_READ_MAX }).then(
       ({ holds, next }) => describeHolds(holds.filter((hold) => hold.key === key).map(({ hold }) => hold), next === undefined),
       () => 'Its holds cannot be read. If it has any, they are deleted too.'),
     get(CONTRIBUTIONS_PATH, { group, key, limit: NAMES_MAX }).then(
       ({ count, entries }) => (count === 0 ? '' : `This also deletes the contributions of ${plural(count, 'user')}: ${nameSome(entries.map(({ user }) => user), count)}.`),
       () => 'Its contributors cannot be read. If it has any, their contributions are deleted too.'),
-  ])
-  return [`Delete the counter ${showName(key)} in ${showName(group)}?`, ...losses.filter(Boolean)].join('\n\n')
+  ]
 }
 
 /**
