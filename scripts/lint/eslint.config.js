@@ -18,11 +18,11 @@ export default [
   {
     files: ['sdk/js/src/**/*.js'],
     // The script and the elements run only in browsers.
-    ignores: ['sdk/js/src/{platform,runtime,workers,script}.js', 'sdk/js/src/elements/**'],
+    ignores: ['sdk/js/src/{platform,runtime,nodehttp,workers,script}.js', 'sdk/js/src/elements/**'],
     rules: {
       'no-restricted-globals': ['error', ...ofPlatforms.map((name) => ({ name, message: 'Some platforms lack it: use platform.js, portable.js or int64.js.' }))],
       'no-restricted-syntax': ['error', { selector: 'Literal[bigint]', message: 'Old engines cannot parse it: use toExact of int64.js.' }],
-      'no-restricted-imports': ['error', { patterns: [{ regex: '/(runtime|workers)\\.js$', message: 'Use platform.js, which mini programs replace.' }] }],
+      'no-restricted-imports': ['error', { patterns: [{ regex: '/(runtime|nodehttp|workers)\\.js$', message: 'Use platform.js, which mini programs replace.' }] }],
     },
   },
   // This file is older than the linter.

@@ -3,6 +3,8 @@
 //
 // Globals are looked up at each use, because programs install polyfills and fake clocks late.
 
+import { nodeWebSocketClass } from './runtime.js'
+
 export { currentOwner, globalFetch, inNextServer, inServerRuntime, inWorkers, mayResend, newAsyncContext, newWorkSet } from './runtime.js'
 
 /** Reports whether the client runs in a web page. */
@@ -127,5 +129,5 @@ export function textDecoderClass() {
 
 /** @returns {(new (url: string) => Connection) | undefined} */
 export function webSocketClass() {
-  return globalThis.WebSocket
+  return nodeWebSocketClass() ?? globalThis.WebSocket
 }

@@ -11,3 +11,4 @@ export const newAsyncContext = () => undefined
 
 /** @type {typeof import('../runtime.js').globalFetch} */
 export const globalFetch = () => (url, init) => globalThis.fetch(url, init)
+export const nodeWebSocketClass = () => undefined
