@@ -1141,6 +1141,7 @@ paths:
         - $ref: "#/components/parameters/KeysParameter"
         - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/LastEventID"
+        - $ref: "#/components/parameters/LastEventIDInQuery"
         - $ref: "#/components/parameters/Prefer"
       responses:
         "200":
@@ -1206,6 +1207,7 @@ paths:
         - $ref: "#/components/parameters/Once"
         - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/LastEventID"
+        - $ref: "#/components/parameters/LastEventIDInQuery"
         - $ref: "#/components/parameters/Prefer"
       responses:
         "200": {$ref: "#/components/responses/WatchMany"}
@@ -1950,6 +1952,11 @@ components:
         To resume a stream, send the `id` of the last message that you received. It overrides the position in the URL or
         the body.
       schema: {type: string}
+    LastEventIDInQuery:
+      name: lastEventId
+      in: query
+      description: Like the header `Last-Event-ID`, for polyfills of `EventSource`. The header overrides it.
+      schema: {type: string}
     Prefer:
       name: Prefer
       in: header
@@ -2031,10 +2038,7 @@ components:
       description: >-
         The value is `public, max-age=1` for a stale read without a token, and `private, no-store` otherwise. The flag
         `--public-max-age` sets the maximum age.
-      schema:
-        type: string
-        x-go-type: string # oapi-codegen cannot decode a header into a union
-        anyOf: [{type: string, const: "private, no-store"}, {type: string, pattern: "^public, max-age=[0-9]+$"}]
+      schema: {type: string, pattern: "^(private, no-store|public, max-age=[0-9]+)$"}
     NoStore:
       description: Responses must not be cached.
       schema: {type: string, const: "private, no-store"}
@@ -3517,13 +3521,6 @@ components:
         - outcome_unknown
         - disk_full
         - internal
-    LaterProblemCode:
-      description: An error code that a later release has added.
-      # This accepts any string that is not empty. For this form, openapi-typescript generates the type
-      # never, so Problem.code remains a union of the known codes, which exhaustive switches rely on.
-      type: [string]
-      oneOf: [{type: string, allOf: [{minLength: 1}]}]
-      x-go-type: string
     Problem:
       type: object
       required: [type, title, status, code, definite, requestId]
@@ -3544,12 +3541,10 @@ components:
           type: string
         code:
           description: >-
-            The error code, which is what programs should check. Later releases can add codes, so expect values that are
-            not listed.
-          anyOf:
-            - $ref: "#/components/schemas/ProblemCode"
-            - $ref: "#/components/schemas/LaterProblemCode"
-          x-go-type: ProblemCode # a string with constants, instead of a union
+            The error code, which is what programs should check. The schema `ProblemCode` lists the codes of this release.
+            Later releases can add codes, so expect other values too.
+          type: string
+          examples: [out_of_bounds]
         errorCode:
           description: The number that Tencent Cloud Chat's SDK uses for the same error.
           type: integer

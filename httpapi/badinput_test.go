@@ -375,6 +375,7 @@ func TestIdempotencyKeysAreChecked(t *testing.T) {
 	a := newAPI(t)
 	for name, lines := range map[string][]string{
 		"empty": {""}, "too long": {strings.Repeat("ü", 129)}, "twice": {"a", "b"}, "not UTF-8": {"\xff"}, "control": {"a\x7f"},
+		"twice in one line": {"k, k"}, "three times without spaces": {"k,k,k"}, "twice with its own comma": {"a,b, a,b"}, "twice in quotes": {`"k", "k"`},
 	} {
 		r, err := http.NewRequest("POST", "/v1/groups/g/counters/a/increase", nil)
 		if err != nil {
@@ -384,5 +385,8 @@ func TestIdempotencyKeysAreChecked(t *testing.T) {
 		if p := a.send(r, "").problem(counter.InvalidRequest); p.Param != "Idempotency-Key" {
 			t.Errorf("%s: %+v", name, p)
 		}
+	}
+	for _, key := range []string{"cart,17", "a, b, a", "aa,a", `"7,7"`} {
+		a.do("POST", "/v1/groups/g/counters/a/increase", "", "Idempotency-Key", key).ok()
 	}
 }

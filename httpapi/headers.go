@@ -146,8 +146,22 @@ func (c *call) checkIdempotencyKey(keys []string) *counter.Error {
 		return counter.Errorf(counter.InvalidRequest, "this request takes no idempotency key; leave the header out")
 	case len(keys) != 1:
 		return counter.Errorf(counter.InvalidRequest, "the header is given %d times; send it once", len(keys))
+	case isRepetition(keys[0]):
+		return counter.Errorf(counter.InvalidRequest, "the header repeats one key, with commas between the copies; set the header instead of appending to it, "+
+			"or enclose a key that looks like this in quotation marks")
 	case keys[0] == "":
 		return counter.Errorf(counter.InvalidRequest, "the idempotency key is empty; send 1 to %d characters", counter.IdempotencyKeyCharactersMax)
 	}
 	return counter.CheckIdempotencyKey(keys[0])
+}
+
+// isRepetition reports whether a header's value is a list of equal values, such as "K, K". Libraries
+// and proxies join repeated header lines in that way. The repeated value can contain commas itself.
+func isRepetition(value string) bool {
+	if !strings.Contains(value, ",") {
+		return false
+	}
+	items := strings.ReplaceAll(value, ", ", ",") + ","
+	// A text is a repetition if it also occurs in the middle of two copies of itself.
+	return strings.Contains(items[1:]+items[:len(items)-1], items)
 }

@@ -57,6 +57,9 @@ func (q *parameters) decode(raw string, taken []string) *counter.Error {
 		if badName != nil || badValue != nil {
 			return counter.Errorf(counter.InvalidRequest, "the query has a %% that is not followed by two hexadecimal digits")
 		}
+		if name == "_" { // jQuery adds it to bypass caches
+			continue
+		}
 		if !slices.Contains(taken, name) {
 			return counter.Errorf(counter.InvalidRequest, "unknown query parameter %s; %s", hint.Shorten(name), hint.Suggest(name, taken)).WithParam(hint.Printable(name))
 		}
@@ -123,6 +126,9 @@ func (q *parameters) set(name, value string, taken []string) *counter.Error {
 		return q.timeline.setStep(value)
 	case "changes":
 		return q.timeline.setChanges(value)
+	case "lastEventId":
+		q.watch.LastEventID = value
+		return nil
 	case "wait":
 		return q.watch.SetWait(value)
 	case "once":

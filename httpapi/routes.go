@@ -124,8 +124,8 @@ func routes() []route {
 		{name: "listGroups", method: GET, path: "/v1/groups", action: identity.ListGroups, class: reads, query: q("prefix", "limit", "cursor", "counters", "int64"), handle: (*call).listGroups},
 		{name: "deleteGroups", method: DELETE, path: "/v1/groups", action: identity.DeleteGroups, class: administers, query: q("prefix", "all", "limit", "cursor"), handle: (*call).deleteGroups},
 
-		{name: "watchGroup", method: GET, path: group + "/watch", action: identity.WatchCounters, class: reads, watches: true, query: q("after", "cursor", "wait", "key", "confirms", "once", "int64"), handle: watchRoute((*watching.Call).WatchGroup)},
-		{name: "watchGroups", method: GET, path: "/v1/watch", action: identity.WatchCounters, class: reads, watches: true, query: q("group", "prefix", "cursor", "since", "wait", "confirms", "once", "int64"), handle: watchRoute((*watching.Call).WatchGroups)},
+		{name: "watchGroup", method: GET, path: group + "/watch", action: identity.WatchCounters, class: reads, watches: true, query: q("after", "cursor", "lastEventId", "wait", "key", "confirms", "once", "int64"), handle: watchRoute((*watching.Call).WatchGroup)},
+		{name: "watchGroups", method: GET, path: "/v1/watch", action: identity.WatchCounters, class: reads, watches: true, query: q("group", "prefix", "cursor", "lastEventId", "since", "wait", "confirms", "once", "int64"), handle: watchRoute((*watching.Call).WatchGroups)},
 		{name: "watchGroupsByBody", method: POST, path: "/v1/watch", action: identity.WatchCounters, class: reads, watches: true, body: batchBody, query: q("wait", "confirms", "once", "int64"), handle: watchRoute((*watching.Call).WatchGroupsByBody)},
 		{name: "openSocket", method: GET, path: "/v1/socket", action: anyone, class: reads, watches: true, query: q("int64"), handle: (*call).openSocket},
 

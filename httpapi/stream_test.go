@@ -158,6 +158,10 @@ func TestStream(t *testing.T) {
 		again := a.open(t, "/v1/groups/g/watch?after=100", "Last-Event-ID", "102") // browsers reconnect to the same URL
 		again.is(message{"", "104", `{"group":"g","revision":104,"cursor":"104","events":[` + third + `]}`})
 		again.close()
+		// Polyfills put the ID into the URL, and jQuery adds the time.
+		again = a.open(t, "/v1/groups/g/watch?after=100&lastEventId=102&_=1893489300390")
+		again.is(message{"", "104", `{"group":"g","revision":104,"cursor":"104","events":[` + third + `]}`})
+		again.close()
 		state := a.open(t, "/v1/groups/g/watch?int64=string&key=a")
 		state.is(message{"", "104", `{"group":"g","revision":104,"cursor":"104","events":[{"type":"reset","group":"g","revision":104,"counters":{"a":"3"}}]}`})
 		state.close()

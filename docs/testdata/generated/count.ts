@@ -35,8 +35,7 @@ const operations: components['schemas']['Operation'][] = [
 const [, paid] = dataOf(await client.POST('/v1/batch', { body: { operations } })).results
 expect('counters' in paid && paid.counters.coins, 30)
 const repeated = await client.POST('/v1/batch', { body: { operations } })
-// The type of a code is the union of the known codes, not string.
-expect<components['schemas']['ProblemCode'] | undefined>(repeated.error?.code, 'already_applied')
+expect(repeated.error?.code, 'already_applied' satisfies components['schemas']['ProblemCode'])
 
 // Read and rank.
 const coins = { params: { path: { group, key: 'coins' } } }

@@ -42,7 +42,7 @@ func give(ctx context.Context, client *api.ClientWithResponses) {
 	first := must(client.BatchWithResponse(ctx, nil, gift))
 	expect(must(first.JSON200.Results[1].AsCountersResult()).Counters["coins"], 30)
 	second := must(client.BatchWithResponse(ctx, nil, gift))
-	expect(second.ApplicationproblemJSONDefault.Code, api.AlreadyApplied)
+	expect(second.ApplicationproblemJSONDefault.Code, "already_applied")
 }
 
 func read(ctx context.Context, client *api.ClientWithResponses) {

@@ -14,6 +14,8 @@ type Query struct {
 	Confirms bool // confirms=true
 	Once     bool // once=true
 
+	LastEventID string // lastEventId=, which polyfills of EventSource send in place of the header
+
 	groups []string        // group=, in the order of the request
 	named  map[string]bool // the elements of groups
 	after  *position       // nil if there is none

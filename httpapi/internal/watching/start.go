@@ -230,5 +230,8 @@ func (c *Call) cursor(given *string) (cursor *string, param string) {
 	if id := c.R.Header.Get("Last-Event-ID"); id != "" && c.wantsStream() {
 		return &id, "Last-Event-ID"
 	}
+	if id := c.LastEventID; id != "" && c.wantsStream() {
+		return &id, "lastEventId"
+	}
 	return given, "cursor"
 }
