@@ -18,6 +18,7 @@ have() { # $1: tool
     root) [ "$(id -u)" = 0 ] ;;
     git-history) [ "$(git rev-parse --is-shallow-repository)" = false ] && git cat-file -e 5a8013ed6cc364a3bd65ef419e235a2aa42d12dd ;;
     node) node -e 'process.exit(process.versions.node.split(".")[0] >= 26 ? 0 : 1)' ;;
+    jackson) [ -e /usr/share/java/jackson-databind.jar ] ;;
     nginx-stream) [ -e /usr/lib/nginx/modules/ngx_stream_module.so ] ;;
     postgresql) command -v pg_virtualenv && compgen -G '/usr/lib/postgresql/*/bin/initdb' ;;
     predis) php -r 'exit(stream_resolve_include_path("Predis/Autoloader.php") ? 0 : 1);' ;;
@@ -45,6 +46,8 @@ debian_packages() { # $1: tool
     Xvfb) echo xvfb ;;
     gcc) echo gcc libc6-dev ;;
     ip) echo iproute2 ;;
+    jackson) echo libjackson2-databind-java ;;
+    javac) echo default-jdk-headless ;;
     mkfs.ext4) echo e2fsprogs ;;
     mkfs.xfs) echo xfsprogs ;;
     fsfreeze) echo util-linux ;;

@@ -1,0 +1,37 @@
+package examples
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"tally/internal/testkit/manual"
+	"tally/internal/testkit/need"
+	"tally/server/servertest"
+)
+
+// TestJavaReadme runs the program of java/README.md twice, with its commands. The first two nodes are down.
+func TestJavaReadme(t *testing.T) {
+	need.Program(t, "javac")
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS("java")); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "Gift.java"), []byte(manual.Blocks(t, "java/README.md", "", "java")[0]), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	urls := strings.NewReplacer(":8101", ":1", ":8102", ":2", "http://127.0.0.1:8103", servertest.Start(t).URL())
+	commands := urls.Replace(manual.Blocks(t, "java/README.md", "", "sh")[0])
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	for range 2 {
+		cmd := exec.CommandContext(ctx, "bash", "-c", commands)
+		cmd.Dir = dir
+		if output, err := cmd.CombinedOutput(); err != nil || string(output) != "50\n" {
+			t.Fatalf("%v\n%s", err, output)
+		}
+	}
+}
