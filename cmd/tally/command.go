@@ -100,7 +100,7 @@ func newCommand(p *program) *cobra.Command {
 	root.SetUsageTemplate(root.UsageTemplate() + "{{if not .HasParent}}\n" + exitCodes + "{{end}}")
 	usage := root.UsageFunc()
 	root.SetUsageFunc(func(c *cobra.Command) error {
-		c.Flags().VisitAll(serve.HideZeroDuration)
+		c.Flags().VisitAll(serve.SimplifyForHelp)
 		return usage(c)
 	})
 	return root

@@ -10,7 +10,7 @@ import (
 	"iter"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 
 	"tally/cmd/tally/internal/view"
 )

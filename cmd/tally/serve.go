@@ -19,7 +19,7 @@ func (p *program) serveCommand() *cobra.Command {
 		var ignored error
 		c.InheritedFlags().VisitAll(func(f *pflag.Flag) {
 			if f.Changed {
-				ignored = usagef("--%s is for commands that call nodes, not for a node\nAll settings: tally serve --help", f.Name)
+				ignored = usagef("--%s is for commands that call nodes, not for a node\nAll settings: tally serve --help-all", f.Name)
 			}
 		})
 		if ignored != nil {

@@ -2,7 +2,7 @@
 
 import { execFileSync } from 'node:child_process'
 
-const FLAG = /^ +((?:-\w, )?--[\w-]+(?: \S+)?)(?:\[=true\|false\])? {2,}(.*)$/gm
+const FLAG = /^ +((?:-\w, )?--[\w-]+(?: \S+)?) {2,}(.*)$/gm
 const WRAPPED = /\n {7,}/g // a flag itself is indented by at most six spaces
 const COMMAND = /^ {2}([a-z-]+) +[A-Z]/gm
 
@@ -14,7 +14,7 @@ const COMMAND = /^ {2}([a-z-]+) +[A-Z]/gm
  * @returns {string}
  */
 export function helpPages(program, command = []) {
-  const page = execFileSync(program, [...command, '--help'], { encoding: 'utf8' })
+  const page = execFileSync(program, [...command, command[0] === 'serve' ? '--help-all' : '--help'], { encoding: 'utf8' })
   const [description, rest] = page.split(/^(?=Usage:$)/m)
   const blocks = [`### ${['tally', ...command].join(' ')}`, ...description.trim().split('\n\n').map(paragraph)]
   const below = []

@@ -3,44 +3,10 @@ package serve
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
-
-const examples = `  # One node on loopback: clients on 127.0.0.1:8101, data in ./tally-data
-  tally serve
-
-  # The first of three initial members; the others differ only in name and addresses
-  tally serve --node-id n1 --data-dir /var/lib/tally --insecure \
-    --http-addr 10.0.0.1:8101 --peer-addr 10.0.0.1:9101 \
-    --initial-cluster n1=10.0.0.1:9101,n2=10.0.0.2:9101,n3=10.0.0.3:9101
-
-  # A node that joins later
-  tally serve --node-id n4 --data-dir /var/lib/tally --insecure \
-    --http-addr 10.0.0.4:8101 --peer-addr 10.0.0.4:9101 --join 10.0.0.1:9101
-
-  # Before a restart or an upgrade: list all problems in the settings and rules, and start nothing
-  tally serve --config /etc/tally/tally.yaml --check`
-
-const closing = `Each setting is taken from the first of these that has it:
-  1. its flag                       --node-id n1
-  2. its environment variable       TALLY_NODE_ID=n1
-  3. the YAML file of --config      node-id: n1
-Unknown variables and keys are errors. A number of bytes can have a unit, as in 2GiB.
-
-SIGHUP reloads the certificates, the keys that verify tokens, the rules and the revoked tokens. From the
---config file, it reloads only log-level and prefix-bytes-max.
-
-Exit codes:
-  0    stopped cleanly after SIGINT or SIGTERM, or --check found no problem
-  1    could not start, or could not stop cleanly
-  2    crashed because of a bug; please report the output
-  64   wrong flags, environment or configuration file; correct them before a restart
-  70   the node stopped itself: its disk failed, its Raft log is corrupt, or the
-       cluster has lost writes
-`
 
 // Command returns the command that runs a node.
 func (p *Program) Command() *cobra.Command {
@@ -50,17 +16,23 @@ func (p *Program) Command() *cobra.Command {
 	// This flag is no setting: in the environment or a file, it would keep every node from starting.
 	actions := flagGroup{Title: "Instead of running a node", Flags: pflag.NewFlagSet("actions", pflag.ContinueOnError)}
 	onlyCheck := actions.Flags.Bool("check", false, "validate the settings, rules, keys and certificates, list all problems, and exit; touches neither data nor ports")
+	helpAll := actions.Flags.Bool("help-all", false, "list all settings, and exit")
+	groups = append(groups, actions)
 	c := &cobra.Command{
 		Use:     "serve",
 		Short:   "Run a node of a Tally cluster",
 		Example: examples,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return UsageError{fmt.Errorf("unexpected argument %q; all settings are flags: tally serve --help", args[0])}
+				return UsageError{fmt.Errorf("unexpected argument %q; all settings are flags: tally serve --help-all", args[0])}
 			}
 			return nil
 		},
 		RunE: func(c *cobra.Command, _ []string) error {
+			if *helpAll {
+				fmt.Fprint(p.Stdout, fullHelp(groups))
+				return nil
+			}
 			ctx := c.Context()
 			if *onlyCheck {
 				return stopInTime(ctx, s.Node, func() error { return p.check(&s, flags) })
@@ -85,21 +57,10 @@ func (p *Program) Command() *cobra.Command {
 	c.SetOut(p.Stdout)
 	c.SetErr(p.Stderr)
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		return UsageError{fmt.Errorf("%w\nAll settings: tally serve --help", ExplainFlagError(c, err))}
+		return UsageError{fmt.Errorf("%w\nAll settings: tally serve --help-all", ExplainFlagError(c, err))}
 	})
-	c.SetHelpFunc(func(*cobra.Command, []string) { fmt.Fprint(p.Stdout, help(append(groups, actions))) })
+	c.SetHelpFunc(func(*cobra.Command, []string) { fmt.Fprint(p.Stdout, shortHelp(groups)) })
 	return c
-}
-
-func help(groups []flagGroup) string {
-	var text strings.Builder
-	fmt.Fprintf(&text, "Run one node of a Tally cluster. Clients may call any node; three nodes survive the loss of one.\n\n"+
-		"Usage:\n  tally serve [flags]\n\nExamples:\n%s\n\n", examples)
-	for _, g := range groups {
-		fmt.Fprintf(&text, "%s:\n%s\n", g.Title, withUnits(g.Flags).FlagUsagesWrapped(100))
-	}
-	text.WriteString(closing)
-	return text.String()
 }
 
 // ExplainFlagError rewrites a flag error without Go jargon. For an unknown flag, it suggests a

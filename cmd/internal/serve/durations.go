@@ -16,11 +16,3 @@ func (v durationValue) Set(text string) error {
 	}
 	return v.Value.Set(d.String())
 }
-
-// HideZeroDuration keeps "(default 0s)" out of the help for a flag. pflag does that only for its own
-// type.
-func HideZeroDuration(f *pflag.Flag) {
-	if f.DefValue == "0s" {
-		f.DefValue = "0"
-	}
-}

@@ -9,7 +9,7 @@ import (
 	"tally/server"
 )
 
-// Exit codes, as --help lists them. Supervisors match on them: never renumber.
+// Exit codes, as --help-all lists them. Supervisors match on them: never renumber.
 const (
 	exitOK      = 0
 	exitFailure = 1

@@ -9,7 +9,7 @@ func TestSizesInTheHelpHaveUnits(t *testing.T) {
 	settings := defaultSettings()
 	groups := settings.flagGroups()
 	flags := flagSet(groups)
-	text := strings.Join(strings.Fields(help(groups)), " ")
+	text := strings.Join(strings.Fields(fullHelp(groups)), " ")
 	for _, want := range []string{"--watch-bytes-max size", "(default 64MiB)", "(default 512MiB)"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the help lacks %q", want)

@@ -80,7 +80,7 @@ func TestOnlyTheJournalGetsPriorities(t *testing.T) {
 func TestJournalStoresEachLineOfTheLastMessageAsAnError(t *testing.T) {
 	p, written := journal(t, true)
 	p.Run(t.Context(), []string{"--port=5"})
-	if want := "<3>tally: unknown flag: --port\n<3>All settings: tally serve --help\n"; written() != want {
+	if want := "<3>tally: unknown flag: --port\n<3>All settings: tally serve --help-all\n"; written() != want {
 		t.Errorf("got %q, want %q", written(), want)
 	}
 }

@@ -65,7 +65,7 @@ func withUnits(flags *pflag.FlagSet) *pflag.FlagSet {
 		if size, isSize := flag.Value.(sizeValue); isSize {
 			flag.Value, flag.DefValue = shownSize{size}, withUnit(flag.DefValue)
 		}
-		HideZeroDuration(&flag)
+		SimplifyForHelp(&flag)
 		shown.AddFlag(&flag)
 	})
 	return shown

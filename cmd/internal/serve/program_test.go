@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -25,16 +26,36 @@ func run(t *testing.T, environ []string, args ...string) (code int, stdout, stde
 	return code, out.String(), errors.String()
 }
 
-// TestHelp: the help page has every setting.
-func TestHelp(t *testing.T) {
+// TestShortHelp: the short page has the settings that the guides use, and says how to see all.
+func TestShortHelp(t *testing.T) {
 	code, help, _ := run(t, nil, "--help")
+	if code != exitOK || !strings.Contains(help, "run: tally serve --help-all") || strings.Contains(help, "--trailing-logs") {
+		t.Fatalf("exit code %d:\n%s", code, help)
+	}
+	s := defaultSettings()
+	for _, page := range []string{"using/tutorial.md", "operating/production.md"} {
+		text, err := os.ReadFile("../../../docs/" + page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		flagSet(s.flagGroups()).VisitAll(func(f *pflag.Flag) {
+			if regexp.MustCompile(`(?m)^ *`+f.Name+`: `).Match(text) && !strings.Contains(help, " --"+f.Name+" ") {
+				t.Errorf("%s uses %s, but the short help lacks it", page, f.Name)
+			}
+		})
+	}
+}
+
+// TestHelp: the full help page has every setting.
+func TestHelp(t *testing.T) {
+	code, help, _ := run(t, nil, "--help-all")
 	if code != exitOK {
 		t.Fatalf("exit code %d", code)
 	}
 	s := defaultSettings()
 	for _, group := range s.flagGroups() {
 		group.Flags.VisitAll(func(f *pflag.Flag) {
-			if !strings.Contains(help, " --"+f.Name+" ") && !strings.Contains(help, " --"+f.Name+"[=true|false] ") {
+			if !strings.Contains(help, " --"+f.Name+" ") {
 				t.Errorf("--%s is missing", f.Name)
 			}
 		})

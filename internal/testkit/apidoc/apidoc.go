@@ -9,7 +9,7 @@ import (
 	"maps"
 
 	"github.com/getkin/kin-openapi/openapi3"
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 type object = map[string]any

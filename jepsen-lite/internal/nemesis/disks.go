@@ -14,7 +14,7 @@ import (
 	"tally/jepsen-lite/internal/proc"
 )
 
-// exitFailStop is the exit code of a node after a failure of its disk. tally serve --help lists it.
+// exitFailStop is the exit code of a node after a failure of its disk. tally serve --help-all lists it.
 const exitFailStop = 70
 
 // diskKinds returns power failures and faults of disks.
