@@ -23,7 +23,6 @@ import os
 import re
 import sys
 import uuid
-from collections import Counter
 from typing import Any
 
 from tally_sdk import Client, EndpointError, OutcomeUnknown, Refused
@@ -74,12 +73,8 @@ def invoice(tally: Client, customer: str, month: str) -> JSON:
             raise Refused(result["error"])
     group, *units = results
     counters = group["counters"]
-    # The recipe of Tally 0.13.0 had counters for each model, such as large:micros.
-    lines = Counter({key: value for key, value in counters.items() if ":" in key})
-    total = counters.get("micros", 0) + sum(lines[key] for key in lines if key.endswith(":micros"))
-    for unit in units:
-        lines.update({f"{e['user']}:{unit['key']}": e["value"] for e in unit["entries"]})
-    return {"closed": counters.get("closed") == 1, "micros": total, "lines": lines}
+    lines = {f"{e['user']}:{unit['key']}": e["value"] for unit in units for e in unit["entries"]}
+    return {"closed": counters.get("closed") == 1, "micros": counters.get("micros", 0), "lines": lines}
 
 
 def group_of(customer: str, month: str) -> str:
