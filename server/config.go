@@ -169,6 +169,9 @@ type Config struct {
 	WatchInterval time.Duration
 	// History is how long the node keeps events on disk for watchers of a prefix. 0 turns this off.
 	History time.Duration
+	// HistoryChosen means that the operator relies on History. The node then reports a problem if it
+	// deletes events early, and gives up less of them for disk space.
+	HistoryChosen bool
 	// HistoryBytesMax limits the disk space of these events. The oldest are deleted first.
 	HistoryBytesMax uint64
 
@@ -299,7 +302,7 @@ func Default() Config {
 		MaxWatchers:       watch.DefaultWatchersMax,
 		UserWatchersMax:   2048,
 		WatchInterval:     httpapi.DefaultWatchInterval,
-		History:           24 * time.Hour,
+		History:           historyDefault,
 		HistoryBytesMax:   512 << 20,
 		BackupInterval:    archive.DefaultInterval,
 		BackupKeep:        archive.DefaultKeep,

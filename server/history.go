@@ -16,6 +16,9 @@ import (
 	"tally/internal/replication/storage"
 )
 
+// historyDefault is the default of History.
+const historyDefault = 24 * time.Hour
+
 // The smallest allowed History and HistoryBytesMax.
 const (
 	historyMin         = time.Second
@@ -37,7 +40,8 @@ func (n *Node) openHistory(clusterID string) (err error) {
 	n.history, err = history.Open(history.Config{
 		Retention:    n.config.History,
 		BytesMax:     int64(min(n.config.HistoryBytesMax, 1<<60)),
-		ReserveBytes: int64(min(cmp.Or(n.config.DiskReserveBytes, Default().DiskReserveBytes), 1<<60)),
+		BestEffort:   !n.config.HistoryChosen,
+		ReserveBytes: int64(min(cmp.Or(n.config.DiskReserveBytes, Default().DiskReserveBytes), 1<<58)),
 		Files:        n.storage.History,
 		FreeBytes:    n.storage.FreeBytes,
 		ClusterID:    clusterID,

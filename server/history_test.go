@@ -34,7 +34,7 @@ func runFeed(t *testing.T, nodes int, scenario func(t *testing.T, f *feed)) {
 	t.Helper()
 	f := &feed{metrics: map[string]*prometheus.Registry{}}
 	options := clustertest.Options{Nodes: nodes, Configure: func(c *server.Config) {
-		c.History, c.WatchEventsMax = time.Hour, 2*eventsPerChange
+		c.History, c.HistoryChosen, c.WatchEventsMax = time.Hour, true, 2*eventsPerChange
 		c.SnapshotThreshold, c.TrailingLogs, c.SnapshotInterval = 20, 5, 100*time.Millisecond
 		c.AppendEntriesMax, c.CommitTimeout = 16, 100*time.Millisecond
 		c.Metrics = prometheus.NewRegistry()
@@ -387,6 +387,51 @@ func TestHistoryOnAFailingDisk(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestHistoryFileThatHangs(t *testing.T) {
+	runFeed(t, 1, func(t *testing.T, f *feed) {
+		n := f.Node("n1")
+		f.writeSnapshot()
+		n.Disk().Inject(memdisk.OpReadHistory, memdisk.Fault{Hang: true})
+		began := time.Now()
+		r := n.Do(http.MethodGet, "/v1/watch?prefix=use:&cursor=0&wait=1s", "")
+		if took := time.Since(began); r.Code != counter.Overloaded || took > 3*time.Second {
+			t.Errorf("the poll has ended after %v with: %v", took, r)
+		}
+		if log := f.Log(); !strings.Contains(log, "the file system hangs") || f.metric(n, "problems_total disk_error") != 1 {
+			t.Errorf("the node has not reported the file:\n%s", log)
+		}
+		n.Disk().Heal()
+		f.expectAll(n)
+	})
+}
+
+// No watch gets an expired event, although the cluster is idle, and although a restart applies the log again.
+func TestEventsExpireWithTheHistory(t *testing.T) {
+	const retention = 4 * time.Second
+	options := clustertest.Options{Nodes: 1, Configure: func(c *server.Config) { c.History = retention }}
+	clustertest.Run(t, options, func(t *testing.T, c *clustertest.Cluster) {
+		n := c.Node("n1")
+		n.Increase("live:1", "ann", 1)
+		n.Do(http.MethodDelete, "/v1/groups/live:1/counters/ann", "")
+		expect := func(when string, served bool, paths ...string) {
+			for _, path := range paths {
+				r := n.Do(http.MethodGet, path, "")
+				if strings.Contains(string(r.Body), `"ann"`) != served || !r.OK() && r.Code != counter.PositionTooOld {
+					t.Errorf("%s, %s returns %v", when, path, r)
+				}
+			}
+		}
+		paths := []string{"/v1/watch?prefix=live:&cursor=0&wait=0s", "/v1/groups/live:1/watch?after=1&wait=0s"}
+		time.Sleep(retention - time.Second)
+		expect("within the period", true, paths...)
+		time.Sleep(2*time.Second + time.Millisecond)
+		expect("after the period", false, paths...)
+		n.Restart()
+		c.WaitLeader()
+		expect("after a restart", false, paths...)
+	})
 }
 
 // Each reply has searched a bounded part of the history, and its cursor has advanced.

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"errors"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -27,7 +26,7 @@ func (c *Config) provider(fetched func(changed bool, err error)) (*identity.Prov
 	})
 }
 
-// openProvider creates the identity provider, if one is configured. runProvider starts it.
+// openProvider creates the identity provider, if one is configured. runBackground starts it.
 func (n *Node) openProvider() (err error) {
 	failing := prometheus.NewGauge(prometheus.GaugeOpts{Name: "tally_identity_provider_failing", Help: "1 while the keys of the identity provider cannot be fetched, or it has none."})
 	if err := n.config.Metrics.Register(failing); err != nil {
@@ -49,12 +48,4 @@ func (n *Node) openProvider() (err error) {
 		}
 	})
 	return err
-}
-
-// runProvider fetches the keys of the provider until Close calls n.stopProvider.
-func (n *Node) runProvider() {
-	ctx, cancel := context.WithCancel(context.Background())
-	if n.stopProvider = cancel; n.provider != nil {
-		n.serving.Go(func() { n.provider.Run(ctx) })
-	}
 }

@@ -3,10 +3,15 @@ package identity
 import (
 	"crypto/sha256"
 	"sync"
+	"time"
 )
 
 // cacheTokensMax is how many tokens are cached.
 const cacheTokensMax = 1 << 15
+
+// cacheAgeMax is how long after its first token the cache is emptied, so that a quiet node does not keep
+// the names of deleted users.
+const cacheAgeMax = 12 * time.Hour
 
 // cache holds verified tokens, keyed by hash. Verifying an RSA or Ed25519 signature would cost more
 // than the rest of the request.
@@ -38,8 +43,17 @@ func (c *cache) put(sum [sha256.Size]byte, p Principal) {
 }
 
 func (c *cache) putLocked(sum [sha256.Size]byte, p Principal) {
+	if c.young == nil {
+		time.AfterFunc(cacheAgeMax, c.clear)
+	}
 	if c.young == nil || len(c.young) >= cacheTokensMax/2 {
 		c.young, c.old = make(map[[sha256.Size]byte]Principal), c.young
 	}
 	c.young[sum] = p
+}
+
+func (c *cache) clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.young, c.old = nil, nil
 }

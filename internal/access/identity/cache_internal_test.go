@@ -4,6 +4,8 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // The cache has a maximum size and keeps tokens that are in use.
@@ -25,6 +27,19 @@ func TestCacheIsBounded(t *testing.T) {
 	if _, ok := c.get(sum(1)); ok {
 		t.Fatal("a token that nobody uses is remembered for ever")
 	}
+}
+
+func TestIdleCacheKeepsNoName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c cache
+		for range 2 {
+			c.put([sha256.Size]byte{}, Principal{User: "ann"})
+			time.Sleep(cacheAgeMax + time.Second)
+			if p, ok := c.get([sha256.Size]byte{}); ok {
+				t.Fatalf("the cache has kept %s", p.User)
+			}
+		}
+	})
 }
 
 // forgetTokens empties the cache, so that benchmarks verify every signature.

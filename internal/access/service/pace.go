@@ -21,6 +21,9 @@ const (
 	subscribeInterval = 20 * time.Millisecond
 	// subscribeWaitMax is the longest wait. Clients leave a node that takes 5 seconds to answer.
 	subscribeWaitMax = 3 * time.Second
+	// bucketsAgeMax is how long after the first bucket all are removed, so that a quiet node does not
+	// keep the names of deleted users.
+	bucketsAgeMax = 12 * time.Hour
 )
 
 // subscriptionPace has the buckets of the users.
@@ -38,6 +41,9 @@ func (p *subscriptionPace) reserve(user string, tokens int) time.Duration {
 	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.young == nil {
+		time.AfterFunc(bucketsAgeMax, p.clear)
+	}
 	if now.Sub(p.born) > refill+subscribeWaitMax {
 		p.young, p.old, p.born = map[string]bucket.Bucket{}, p.young, now
 	}
@@ -52,6 +58,12 @@ func (p *subscriptionPace) reserve(user string, tokens int) time.Duration {
 		p.young[user] = b
 	}
 	return wait
+}
+
+func (p *subscriptionPace) clear() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.young, p.old, p.born = nil, nil, time.Time{}
 }
 
 // keepPace waits until the caller may start a subscription with so many first reads. Callers that

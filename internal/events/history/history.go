@@ -19,14 +19,18 @@ import (
 	"tally/internal/events/packed"
 	"tally/internal/replication/deadline"
 	"tally/internal/replication/storage"
+	"tally/internal/system/stall"
 )
 
-// Config configures a history. All fields except Deadlines and Registerer are required.
+// Config configures a history. All fields except BestEffort, Deadlines and Registerer are required.
 type Config struct {
 	Retention time.Duration
 	BytesMax  int64
+	// BestEffort means that nobody has asked for the Retention. The history then leaves more disk space,
+	// and it is no problem if it is shorter for that reason or because of BytesMax.
+	BestEffort bool
 	// ReserveBytes is the free disk space below which the node refuses changes. The history leaves
-	// twice as much, if it can; see diskRoom.
+	// several times as much, if it can; see diskRoom.
 	ReserveBytes int64
 	Files        storage.Files
 	FreeBytes    func() (uint64, error)
@@ -51,6 +55,7 @@ type Cluster interface {
 // and Restored. The other methods are safe for concurrent use.
 type History struct {
 	config  Config
+	links   linker // nil if the files have no second names
 	metrics metrics
 	encoder *zstd.Encoder
 	decoder *zstd.Decoder
@@ -68,6 +73,7 @@ type History struct {
 	tail     segment    // only its last block changes, by appending
 	events   int        // in that block
 	last     counter.Event
+	doomed   []string // files of expired segments, which the writer deletes
 }
 
 // unwrittenBytesMax limits the segments that wait for a failing disk. The oldest are dropped.
@@ -76,6 +82,8 @@ const unwrittenBytesMax = 64 << 20
 // Open lists the files of a history. Read and Seek need Start. Errors of the disk are only logged.
 func Open(config Config) (*History, error) {
 	h := &History{config: config, syncs: make(chan func())}
+	h.links, _ = config.Files.(linker)
+	h.config.Files = timedFiles{config.Files, new(stall.Guard)}
 	h.deadlines = config.Deadlines
 	h.life, h.end = context.WithCancel(context.Background())
 	var encoderErr, decoderErr error
@@ -173,7 +181,7 @@ func (h *History) beginTail(start mark) {
 			}
 		}
 	}
-	h.tail = segment{}
+	h.tail, h.last = segment{}, counter.Event{}
 	for s := h.find(revision, start[revision]); s.covers(revision, start[revision]); s = h.find(revision, start[revision]) {
 		start = s.to
 	}
@@ -248,6 +256,7 @@ func (h *History) oldest() gap {
 }
 
 // expired reports whether the events up to a mark are older than the retention.
-func (h *History) expired(m mark) bool {
-	return int64(m[timeMs]) < h.cluster.Now().Add(-h.config.Retention).UnixMilli()
-}
+func (h *History) expired(m mark) bool { return int64(m[timeMs]) < h.cutoffMs() }
+
+// cutoffMs returns the log time before which events have expired.
+func (h *History) cutoffMs() int64 { return h.cluster.Now().Add(-h.config.Retention).UnixMilli() }

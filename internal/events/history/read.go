@@ -55,6 +55,10 @@ func (h *History) read(a axis, position uint64, wanted func(*counter.Event) bool
 	if !s.covers(a, position) {
 		return h.readInGap(a, position, wanted)
 	}
+	if h.expired(s.to) { // a restart has produced it again, or the writer is late
+		h.dropExpired()
+		return h.read(a, position, wanted)
+	}
 	if err := s.checkKept(a, position); err != nil {
 		return nil, mark{}, err
 	}

@@ -63,7 +63,7 @@ func (h *History) copyAs(s *segment, clusterID string) error {
 	if s.file == "" {
 		return files.Write(name, s.encode(h.encoder))
 	}
-	if links, ok := files.(linker); ok && links.Link(s.file, name) == nil { // not all file systems can
+	if h.links != nil && h.links.Link(s.file, name) == nil { // not all file systems can
 		return nil
 	}
 	content, err := files.Read(s.file, 0, s.size)

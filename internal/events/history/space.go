@@ -27,22 +27,41 @@ func (h *History) diskRoom() (room int64, helps bool) {
 	return math.MaxInt64, false
 }
 
+// alertReserves is the free disk space, in multiples of the reserve, below which the alert
+// TallyDiskNearlyFull fires.
+const alertReserves = 4
+
+// quietRoom returns how large a best-effort history may be without causing the alert for a full disk.
+// It leaves marginBytes more. It sets no limit if the alert fires even without a history.
+func (h *History) quietRoom(marginBytes int64) int64 {
+	if !h.config.BestEffort {
+		return math.MaxInt64
+	}
+	spare := h.usableBytes() - alertReserves*h.config.ReserveBytes
+	if spare < 0 {
+		return math.MaxInt64
+	}
+	return spare - marginBytes
+}
+
 // fetchRoom returns how large fetching may make the history. It is less than the writer allows, which
 // would otherwise delete what was just fetched.
 func (h *History) fetchRoom() int64 {
-	return min(h.config.BytesMax, h.usableBytes()-3*h.config.ReserveBytes)
+	reserve := h.config.ReserveBytes
+	return min(h.config.BytesMax, h.usableBytes()-3*reserve, h.quietRoom(reserve))
 }
 
-// trim deletes the oldest of the segments while they have expired or take too much space, and returns
-// the others.
+// trim deletes the oldest of the segments while they take too much space, and returns the others.
 func (h *History) trim(segments []*segment, diskRoom int64) []*segment {
+	const message = "deleting the oldest changes from the history earlier than --history asks"
+	room := min(h.config.BytesMax, h.quietRoom(h.config.ReserveBytes/4))
 	for total := h.oldest().newerBytes; len(segments) > 0; segments = segments[1:] {
 		switch {
-		case h.expired(segments[0].to):
-		case total > h.config.BytesMax:
-			h.report(problemSize, "deleting the oldest changes from the history earlier than --history asks", fmt.Errorf("the history exceeds %d MiB; raise --history-bytes-max, or lower --history", h.config.BytesMax>>20))
+		case total > room && h.config.BestEffort:
+		case total > room:
+			h.report(problemSize, message, fmt.Errorf("the history exceeds %d MiB; raise --history-bytes-max, or lower --history", h.config.BytesMax>>20))
 		case total > diskRoom:
-			h.report(problemFull, "deleting the oldest changes from the history earlier than --history asks", h.diskIsFull())
+			h.report(problemFull, message, h.diskIsFull())
 		default:
 			return segments
 		}

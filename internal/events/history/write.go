@@ -56,12 +56,17 @@ func (h *History) write() {
 // flush deletes the oldest segments, if they have expired or take too much space. Then it replaces
 // the sealed segments by files, until a write fails.
 func (h *History) flush(seal bool) {
+	h.dropExpired()
 	h.mu.Lock()
 	if seal {
 		h.beginTail(h.tail.to)
 	}
-	segments := slices.Clone(h.segments)
+	segments, doomed := slices.Clone(h.segments), h.doomed
+	h.doomed = nil
 	h.mu.Unlock()
+	for _, name := range doomed {
+		h.report(problemDisk, "cannot delete a history file; check the disk", h.config.Files.Remove(name))
+	}
 	if h.dropped.Swap(false) {
 		h.report(problemDisk, "dropping changes from this node's history, because they could not be written; check the disk", fmt.Errorf("more than %d MiB wait for the disk", unwrittenBytesMax>>20))
 	}
@@ -78,6 +83,24 @@ func (h *History) flush(seal bool) {
 			return
 		}
 	}
+}
+
+// dropExpired removes the expired segments from the list, including the tail. It leaves their files to
+// the writer, so readers can call it too.
+func (h *History) dropExpired() {
+	cutoff := h.cutoffMs()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.tail.blocks != nil && int64(h.tail.to[timeMs]) < cutoff {
+		h.beginTail(h.tail.to)
+	}
+	h.segments = slices.DeleteFunc(h.segments, func(s *segment) bool {
+		expired := int64(s.to[timeMs]) < cutoff
+		if expired && s.file != "" {
+			h.doomed = append(h.doomed, s.file)
+		}
+		return expired
+	})
 }
 
 // store writes the file of a segment, and lists it instead of s.

@@ -175,6 +175,9 @@ func (h *Hub) trimIndex() {
 			h.release(r.chain)
 		}
 	}
+	if x.last != nil && x.last.revision <= h.dropped.Load() && x.last.next.Load() == nil {
+		x.last = nil // it would keep its events in memory until the next write
+	}
 }
 
 // chainForRun returns a group's chain and increments its run count. It tries index.chains first,

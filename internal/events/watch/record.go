@@ -14,6 +14,7 @@ import (
 type record struct {
 	revision uint64
 	before   uint64 // revision of the previous record; 0 for the first
+	timeMs   int64  // log time
 	packed   string // strings are copied, so that they do not keep a large request in memory
 	events   int
 	runs     int
@@ -32,7 +33,7 @@ const (
 
 // pack returns a record of one or more events. It reuses the memory of buffer.
 func pack(revision uint64, events []counter.Event, buffer *[]byte) *record {
-	r := &record{revision: revision, events: len(events)}
+	r := &record{revision: revision, timeMs: events[0].TimeMs, events: len(events)}
 	data := (*buffer)[:0]
 	texts := 0
 	before := &counter.Event{Revision: revision}

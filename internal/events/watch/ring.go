@@ -6,8 +6,8 @@ import (
 	"tally/counter"
 )
 
-// ring is a linked list of records in log order. Only Publish and Restored modify it. The goroutine
-// that holds index.mu may read it concurrently.
+// ring is a linked list of records in log order. Only the holder of Hub.writing modifies it. The
+// goroutine that holds index.mu may read it concurrently.
 type ring struct {
 	oldest atomic.Pointer[record]
 	newest *record // used by the writer only
@@ -43,7 +43,7 @@ func (q *ring) removeOldest() {
 	next := r.next.Load()
 	q.oldest.Store(next)
 	if next == nil {
-		q.newest = nil
+		q.newest, q.buffer = nil, nil // the buffer has a copy of the record
 	}
 	r.next.Store(nil)
 	q.events.Add(-int64(r.events))

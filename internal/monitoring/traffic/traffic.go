@@ -85,7 +85,7 @@ func (t *Table) Add(who Caller, calls Calls) {
 	defer s.mu.Unlock()
 	counts := &s.periods[number%periods]
 	if counts.number < number {
-		counts.number, counts.entries = number, counts.entries[:0]
+		counts.number, counts.entries = number, slices.Delete(counts.entries, 0, len(counts.entries))
 	}
 	e := counts.entryOf(who)
 	e.weight += uint64(calls.Count)
@@ -126,6 +126,24 @@ func (p *periodCounts) entryOf(who Caller) *entry {
 	clear(least.refusals)
 	*least = entry{Caller: who, weight: least.weight, refusals: least.refusals}
 	return least
+}
+
+// Expire removes the callers that are no longer counted, so that an idle node does not keep their names.
+func (t *Table) Expire() {
+	oldest := t.period() - periods + 1
+	for i := range t.shards {
+		t.shards[i].expire(oldest)
+	}
+}
+
+func (s *shard) expire(oldest int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range s.periods {
+		if counts := &s.periods[i]; counts.number < oldest {
+			counts.entries = nil
+		}
+	}
 }
 
 // Busiest returns up to limit callers of the last minute, the one with most calls first.

@@ -30,12 +30,21 @@ func TestCallsAreKeptForAMinute(t *testing.T) {
 				t.Errorf("got %+v, want %+v", got, callers)
 			}
 		}
+		table.Expire()
 		want(limited(5, 3, 2), stranger)
 		time.Sleep(time.Second)
 		table.Add(ann, Calls{Count: 1}) // reuses the memory of the first period
 		want(stranger, limited(3, 2, 1))
 		time.Sleep(time.Minute)
 		want()
+		table.Expire()
+		for i := range table.shards {
+			for _, counts := range table.shards[i].periods {
+				if counts.entries != nil {
+					t.Errorf("the table has kept %+v", counts.entries)
+				}
+			}
+		}
 	})
 }
 

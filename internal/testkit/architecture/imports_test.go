@@ -36,7 +36,7 @@ func rules() []rule {
 		{"state", "modules counter encoding monitoring"},
 		{"replication", "modules raft encoding monitoring system overload"},
 		{"fsm", "modules raft counter encoding monitoring/inspect state"},
-		{"events", "modules counter encoding monitoring overload state replication"},
+		{"events", "modules counter encoding monitoring overload state system replication"},
 		{"backup", "modules raft counter encoding monitoring system replication fsm"},
 		{"cluster", base + " raft replication fsm"},
 		{"access", base + " events"},
