@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"math"
 
 	"tally/cluster/internal/compaction"
 	"tally/cluster/internal/message"
@@ -53,9 +54,17 @@ func (n *Node) unarchived() *compaction.Unarchived {
 		return nil
 	}
 	return &compaction.Unarchived{
-		Archived: func() uint64 { return n.config.Archive.Status().Revision },
+		Archived: n.archived,
 		BytesMax: n.config.LogBytesMax / 2, // the other half is for the entries after the snapshot
 	}
+}
+
+// archived is compaction.Compactor.Archived.
+func (n *Node) archived() uint64 {
+	if n.config.Archive == nil {
+		return math.MaxUint64
+	}
+	return n.config.Archive.Status().Revision
 }
 
 // refuseBootstrap is members.Life.RefuseBootstrap.

@@ -31,9 +31,9 @@
 //	Membership.Lead       after each view, records addresses, shrinks, hands over, and raises the level
 //	watchForHangs         sends the callers away while only this node's disk hangs
 //	DiskSpace.Watch       refuses mutations before the disk is full
-//	BoundLogSize          takes a snapshot when the log has grown by many bytes, or is corrupt
+//	BoundLogSize          takes a snapshot when the log has grown by many bytes, or is old or corrupt
 //	Scrub                 slowly checks the log and the newest snapshot on disk
-//	expire                removes expired counters and undoes expired holds while this node leads
+//	expire                removes what has expired, and advances log time, while this node leads
 //	buildRankings         builds the entries of rankings in small steps
 //	checkReads            checks once a second whether the node can serve linearizable reads
 //	Life.Run              probes other nodes, and saves, publishes and performs what lifecycle decides

@@ -30,16 +30,20 @@ const (
 	// expireFullInterval is the time between expire commands while the disks are nearly full. The
 	// remaining space is for votes and membership changes.
 	expireFullInterval = 10 * time.Second
+	// idleMax is how long log time may stand still. Old results leave the idempotency table, and old
+	// entries the log, only when it advances.
+	idleMax = 3 * time.Hour
 )
 
 // expire removes expired counters and undoes expired holds while this node leads, until ctx ends.
+// Its commands also advance the log time of an idle cluster.
 func (n *Node) expire(ctx context.Context) {
 	pause := expireInterval
 	var latency time.Duration // of the last proposal
 	for raftnode.Sleep(ctx, pause) {
 		pause = expireInterval
 		created := n.proposer.Expiring.Swap(0)
-		if !n.raft.Ready() || !n.hasExpired() {
+		if !n.raft.Ready() || !n.hasExpired() && !n.needsCommand() {
 			continue
 		}
 		count, backlogPause := uint64(expireCountMax), expirePause
@@ -81,6 +85,11 @@ func (n *Node) expiryBacklog() time.Duration {
 }
 
 func (n *Node) hasExpired() bool { return n.machine.NextDeadline() <= n.Now().UnixMilli() }
+
+// needsCommand reports whether the state has waited for a command for more than idleMax.
+func (n *Node) needsCommand() bool {
+	return n.machine.IdleSinceMs() < n.Now().Add(-idleMax).UnixMilli()
+}
 
 // ExpireDue reads Config.Clock again, and returns when everything that is due has expired. A leader
 // soon does both by itself, so this is only for tests that move the clock. It fails on a follower.

@@ -277,7 +277,8 @@ watch-events-max: 131072
 watch-bytes-max: 64MiB
 
 # How long to keep events on disk, such as 72h, so that consumers of the change feed can
-# resume after a long pause or a restart. 0s keeps none. Set it on all nodes.
+# resume after a long pause or a restart. 0s keeps none. Set it on all nodes. If you set
+# it, even to 24h, an alert reports events that are deleted earlier.
 history: 24h
 
 # Maximum disk space of the history. The oldest events are deleted first. If you set

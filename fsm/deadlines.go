@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"math"
 
 	"tally/counter"
 	"tally/fsm/internal/groups"
@@ -24,6 +25,19 @@ func (m *Machine) NextDeadline() int64 {
 	defer m.mu.RUnlock()
 	s := m.state
 	return min(sorted.FirstDeadline(&s.groups.Deadlines), sorted.FirstDeadline(&s.holds.due), sorted.FirstDeadline(&s.contributions.due), s.ids.firstDeadline())
+}
+
+// IdleSinceMs returns since when the state has waited for a command. That is log time, or the earlier
+// time at which a result should have left the idempotency table, because each command evicts only a
+// few. It returns math.MaxInt64 at level 1, which has no TypeExpire.
+func (m *Machine) IdleSinceMs() int64 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	s := m.state
+	if s.level < 2 {
+		return math.MaxInt64
+	}
+	return s.timeMs - s.idempotency.overdueMs(s.timeMs, s.level)
 }
 
 // isDue reports whether the first deadline of an index has passed.

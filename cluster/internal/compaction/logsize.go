@@ -1,4 +1,5 @@
-// Package compaction keeps the log short, repairs corrupt data, and refuses changes before a disk is full.
+// Package compaction limits the size and the age of the log, repairs corrupt data, and refuses changes
+// before a disk is full.
 package compaction
 
 import (
@@ -36,10 +37,15 @@ type Compactor struct {
 	Storage    *storage.Store
 	Logger     hclog.Logger
 	Unarchived *Unarchived
+	Log        raft.LogStore // the log as Raft uses it
+	// Archived returns the newest revision in the archive: 0 if it is unknown, and math.MaxUint64 without
+	// an archive.
+	Archived func() uint64
 
 	// snapshotMissing is set when Raft wants to send its snapshot, and the store does not list it.
 	snapshotMissing atomic.Bool
 	replayBytes     uint64 // size of the log after the snapshot, as of the last check
+	ageCheckedMs    int64  // log time of the last call of limitAge
 }
 
 // BoundLogSize takes a snapshot whenever the log has grown by LogBytesMax, and then keeps
@@ -47,7 +53,7 @@ type Compactor struct {
 // or a megabyte.
 //
 // It also takes a snapshot when replaying the log would take too long (see outgrown), so that nodes
-// start and join fast after a few large batches.
+// start and join fast after a few large batches. And it replaces old entries and snapshots; see age.go.
 func (c *Compactor) BoundLogSize(ctx context.Context) {
 	// lastIndex and lastBytes are the applied index and byte count at the last truncation.
 	// Initially they refer to the end of the newest snapshot.
@@ -59,6 +65,7 @@ func (c *Compactor) BoundLogSize(ctx context.Context) {
 		c.repair(ctx)
 		index, bytes := c.Raft.Machine.AppliedBytes()
 		c.Unarchived.advance(mark{index, bytes})
+		c.checkAge(ctx)
 		grown := bytes - lastBytes
 		limit, pending := c.outgrown(), c.currentBacklog(index)
 		if limit == 0 && c.fillsShare(pending, share) {

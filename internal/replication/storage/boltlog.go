@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"encoding/binary"
+	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -37,6 +38,7 @@ type boltLog struct {
 	db      *bbolt.DB
 	buffer  []byte       // the encoded entries of a batch; used only in a write transaction
 	touched atomic.Int64 // bytes read and written since the pages were released
+	reading sync.RWMutex // held for reading by view; see zeroFreePages
 }
 
 var _ logFile = (*boltLog)(nil)
@@ -75,6 +77,13 @@ func (l *boltLog) touch(bytes int) {
 	})
 }
 
+// view runs a transaction that reads pages.
+func (l *boltLog) view(read func(*bbolt.Tx) error) error {
+	l.reading.RLock()
+	defer l.reading.RUnlock()
+	return l.db.View(read)
+}
+
 // Close waits for running transactions.
 func (l *boltLog) Close() error { return l.db.Close() }
 
@@ -86,7 +95,7 @@ func (l *boltLog) LastIndex() (uint64, error) { return l.indexAt((*bbolt.Cursor)
 
 // indexAt returns the index of the first or last entry, or 0 if the log is empty.
 func (l *boltLog) indexAt(seek func(*bbolt.Cursor) (key, value []byte)) (index uint64, err error) {
-	err = l.db.View(func(tx *bbolt.Tx) error {
+	err = l.view(func(tx *bbolt.Tx) error {
 		if key, _ := seek(tx.Bucket(entriesBucket).Cursor()); key != nil {
 			index = binary.BigEndian.Uint64(key)
 		}
@@ -98,7 +107,7 @@ func (l *boltLog) indexAt(seek func(*bbolt.Cursor) (key, value []byte)) (index u
 // GetLog implements raft.LogStore.
 func (l *boltLog) GetLog(index uint64, entry *raft.Log) error {
 	defer func() { l.touch(len(entry.Data)) }()
-	return l.db.View(func(tx *bbolt.Tx) error {
+	return l.view(func(tx *bbolt.Tx) error {
 		encoded := tx.Bucket(entriesBucket).Get(keyOf(index))
 		if encoded == nil {
 			return raft.ErrLogNotFound
@@ -165,7 +174,7 @@ func (l *boltLog) DeleteRange(minimum, maximum uint64) error {
 
 // Get implements keyValueStore.
 func (l *boltLog) Get(key []byte) (value []byte, err error) {
-	err = l.db.View(func(tx *bbolt.Tx) error {
+	err = l.view(func(tx *bbolt.Tx) error {
 		found := tx.Bucket(valuesBucket).Get(key)
 		if found == nil {
 			return ErrKeyNotFound
