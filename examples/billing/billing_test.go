@@ -172,6 +172,61 @@ func TestPageIsStoredOnce(t *testing.T) {
 	}
 }
 
+// TestOnlyUsageIsBilled runs a call that fails after its daily quota has expired, a call that uses a part
+// of its hold, and the undo of a delete with the real "tally import --merge".
+func TestOnlyUsageIsBilled(t *testing.T) {
+	_, db := startPostgres(t)
+	_, err := db.Exec(schema + `; INSERT INTO quotas VALUES ('ann', 'tokens', 5000), ('bob', 'calls', 1000)`)
+	check(t, err)
+	nodes, tally := startCluster(t)
+	dir := t.TempDir()
+	backup := filepath.Join(dir, "before.csv")
+	check(t, os.WriteFile(backup, []byte("group,key,value\nusage:bob,calls,850\n"), 0o600))
+	if output, err := exec.Command("go", "-C", "../..", "build", "-o", dir, "./cmd/tally").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, output)
+	}
+	run := func(arguments string, more ...string) {
+		t.Helper()
+		command := exec.Command(filepath.Join(dir, "tally"), append(strings.Fields(arguments), more...)...)
+		command.Env = append(os.Environ(), "TALLY_ENDPOINTS="+strings.Join(urls(nodes), ","))
+		if output, err := command.CombinedOutput(); err != nil {
+			t.Fatalf("tally %s: %v\n%s", arguments, err, output)
+		}
+	}
+	run("increase usage:ann tokens=4000 --hold failed --ttl 1h")
+	run("increase usage:ann tokens=0 --ttl 1s")
+	await.True(t, "the quota to expire", func() bool {
+		used, err := tally.Counter(prefix+"ann", "tokens").Get(t.Context())
+		return err == nil && used == 0
+	})
+	run("increase usage:ann tokens=3000 --hold call --ttl 1h")
+	run("confirm usage:ann call tokens=2500")
+	run("increase usage:bob calls=850")
+	run("delete usage:bob calls")
+	run("import --merge --merge-id undo --sums calls", backup)
+	run("increase usage:bob calls=10")
+	run("increase usage:end calls=1")
+
+	ctx, cancel := context.WithCancel(t.Context())
+	var consumer sync.WaitGroup
+	defer consumer.Wait()
+	defer cancel()
+	consumer.Go(func() {
+		if err := copyUsage(ctx, db, tally, client.After(0)); ctx.Err() == nil {
+			t.Error(err)
+		}
+	})
+	await.True(t, "the consumer", func() bool { return count(db, `SELECT count(*) FROM usage WHERE customer = 'end'`) == 1 || t.Failed() })
+	for customer, want := range map[string]int64{"ann": 2500, "bob": 860} {
+		billed := count(db, `SELECT sum(amount) FROM usage WHERE customer = $1`, customer)
+		listed := count(db, `SELECT sum(amount) FROM events WHERE customer = $1`, customer)
+		notices := count(db, `SELECT count(*) FROM outbox WHERE notice->>'customer' = $1`, customer)
+		if billed != want || listed != want || notices != 1 {
+			t.Errorf("%s: %d are billed and %d listed, with %d notices; want %d, and one notice", customer, billed, listed, notices, want)
+		}
+	}
+}
+
 func TestCheckFlags(t *testing.T) {
 	for _, c := range []struct {
 		rest    []string

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,7 +31,7 @@ func copyUsage(ctx context.Context, db *sql.DB, tally *client.Client, start clie
 		start = client.From(cursor)
 	}
 	first := true
-	for page, err := range tally.Changes(ctx, prefix, start, client.OnceIDs()) {
+	for page, err := range tally.Changes(ctx, prefix, start, client.OnceIDs(), client.Confirms()) {
 		if err != nil {
 			return err
 		}
@@ -70,23 +71,24 @@ func storePage(ctx context.Context, db *sql.DB, previous string, page client.Cha
 	return tx.Commit()
 }
 
-// book lists changes as events, and adds them to the usage of their hour. It puts a notice into the
-// outbox for each change that takes a counter from below 80% of its quota to at least that.
+// book lists the billed changes as events, and adds them to the usage of their hour. It puts a notice
+// into the outbox for each change that takes a counter from below 80% of its quota to at least that.
 const book = `
 WITH change AS (
     SELECT *, sign * delta AS amount FROM jsonb_to_recordset($1)
-    AS (id text, event text, customer text, meter text, time timestamptz, value numeric, sign integer, delta numeric)
+    AS (id text, event text, customer text, meter text, time timestamptz, value numeric, sign integer, delta numeric,
+        billed boolean, moves boolean)
 ), listed AS (
-    INSERT INTO events SELECT customer, meter, event, time, amount FROM change
+    INSERT INTO events SELECT customer, meter, event, time, amount FROM change WHERE billed
 ), booked AS (
     INSERT INTO usage
-    SELECT customer, meter, date_trunc('hour', time, 'UTC'), sum(amount) FROM change GROUP BY 1, 2, 3
+    SELECT customer, meter, date_trunc('hour', time, 'UTC'), sum(amount) FROM change WHERE billed GROUP BY 1, 2, 3
     ON CONFLICT (customer, meter, hour) DO UPDATE SET amount = usage.amount + excluded.amount
 )
 INSERT INTO outbox (id, notice)
 SELECT id, jsonb_build_object('id', id, 'customer', customer, 'meter', meter, 'used', value, 'quota', quota, 'time', time)
 FROM change JOIN quotas USING (customer, meter)
-WHERE value - amount < 0.8 * quota AND value >= 0.8 * quota`
+WHERE moves AND value - amount < 0.8 * quota AND value >= 0.8 * quota`
 
 // change is a row of the statement book.
 type change struct {
@@ -98,25 +100,42 @@ type change struct {
 	Value    int64     `json:"value"`
 	Sign     int       `json:"sign"`
 	Delta    int64     `json:"delta"`
+	Billed   bool      `json:"billed"` // false while the amount is only held
+	Moves    bool      `json:"moves"`  // false for a confirm, because its hold has already changed the counter
 }
 
-// usageIn returns the increases and decreases. A set, a delete or an expiry starts a new period of
-// the quota, and refunds nothing.
+// mergeMark begins the ID of once in each batch of "tally import --merge".
+const mergeMark = "merge:"
+
+// usageIn returns the increases, the decreases and the confirms. It leaves out merges, which bring back
+// or move amounts that were used earlier. A set, a delete or an expiry starts a new period of the quota,
+// and refunds nothing.
 func usageIn(events []client.Event) []change {
-	signs := map[counter.Kind]int{counter.Increase: 1, counter.Decrease: -1}
 	changes := []change{}
 	ids := map[uint64][]string{} // by revision; they precede the changes of their batch, in the same page
+	isMerge := func(id string) bool { return strings.HasPrefix(id, mergeMark) }
 	for _, e := range events {
 		if e.Kind == counter.Once {
 			ids[e.Revision] = append(ids[e.Revision], e.ID)
 		}
-		if sign := signs[e.Kind]; sign != 0 {
-			changes = append(changes, change{
-				ID: e.Cursor, Customer: strings.TrimPrefix(e.Group, prefix), Meter: e.Key,
-				Time: time.UnixMilli(e.TimeMs), Value: e.Value, Sign: sign, Delta: e.Delta,
-				Event: strings.Join(ids[e.Revision], " "),
-			})
+		if slices.ContainsFunc(ids[e.Revision], isMerge) {
+			continue
 		}
+		c := change{
+			ID: e.Cursor, Customer: strings.TrimPrefix(e.Group, prefix), Meter: e.Key,
+			Time: time.UnixMilli(e.TimeMs), Value: e.Value, Event: strings.Join(ids[e.Revision], " "),
+		}
+		switch e.Kind {
+		case counter.Increase:
+			c.Sign, c.Delta, c.Billed, c.Moves = 1, e.Delta, e.Hold == "", true
+		case counter.Decrease:
+			c.Sign, c.Delta, c.Billed, c.Moves = -1, e.Delta, e.Hold == "", true
+		case counter.Confirm:
+			c.Sign, c.Delta, c.Billed = 1, e.Amount, true
+		default:
+			continue
+		}
+		changes = append(changes, c)
 	}
 	return changes
 }

@@ -218,9 +218,22 @@ describe('visitors and services', skipFor(missingForCluster()), () => {
     assert.deepEqual(seen, [...range(10).flatMap((i) => [`increase 2 ${102 + 3 * i}`, `increase 1 ${103 + 3 * i}`]), 'increase 7 7', 'confirm 7 7'])
 
     await service.batch([{ op: 'increase', group: 'usage:b', key: 'tokens', value: 4000, hold: 'call', ttl: '1m' }, { op: 'confirmHold', group: 'usage:b', hold: 'call', counters: { tokens: 1200 } }])
+    // Neither a hold whose counter goes away nor the merge that undoes a delete is usage.
+    await service.batch([{ op: 'increase', group: 'usage:b', key: 'daily', value: 4000, hold: 'failed', ttl: '1m' }])
+    await service.batch([{ op: 'delete', group: 'usage:b', all: true }])
+    await service.increase('usage:c', 'calls', 850)
+    await service.batch([{ op: 'delete', group: 'usage:c', all: true }])
+    await service.increase('usage:c', 'calls', { value: 850, once: 'merge:undo' })
+    await service.increase('usage:c', 'calls', { value: 12, once: 'call-1' })
+    await service.decrease('usage:c', 'calls', 2)
+    await service.increase('usage:end', 'calls', 1)
     const done = new Error('done')
-    const db = { cursor: async () => cursor, save: async (/** @type {any[]} */ rows) => rows.length > 0 && assert.fail(Object.assign(done, { rows })) }
-    await assert.rejects(run(example('using/watches.md', 'Read the change feed'), { tally: service, db }), (/** @type {any} */ { rows: [row, refund] }) => row.group === 'usage:b' && row.delta + refund.delta === 1200 && row.time instanceof Date)
+    /** @type {any[]} */
+    const billed = []
+    const db = { cursor: async () => cursor, save: async (/** @type {any[]} */ rows) => billed.push(...rows) && billed.at(-1).group === 'usage:end' && assert.fail(done) }
+    await assert.rejects(run(example('using/watches.md', 'Read the change feed'), { tally: service, db }), done)
+    assert.deepEqual(billed.map(({ group, used }) => `${group} ${used}`), ['usage:b 1200', 'usage:c 850', 'usage:c 12', 'usage:c -2', 'usage:end 1'])
+    assert.ok(billed[0].time instanceof Date)
     await assert.rejects(service.changes('usage:', { cursor: '1-00000001', timeout: 1 }).next(), { reason: 'position_too_old' })
   })
 })
