@@ -36,12 +36,17 @@ func (s step) require(o *counter.Operation, outcome *counter.Outcome) (changed b
 }
 
 func (s step) requireWithin(o *counter.Operation, key string, b counter.Bounds) *refusal {
-	value := s.scratch.cells.ValueAt(s.scratch.cells.Find(key))
+	at, exists := s.scratch.cells.Find(key)
+	value := s.scratch.cells.ValueAt(at, exists)
 	if o.Contributor != "" {
 		value = s.contributions.get(counter.Name{Group: o.Group, Key: key}, o.Contributor).amount
 	}
 	if b.HasMin && value < b.Min() || b.HasMax && value > b.Max() {
-		return &refusal{code: counter.ConditionFailed, key: strings.Clone(key), found: value}
+		refused := &refusal{code: counter.ConditionFailed, key: strings.Clone(key), found: value, existence: counterMissing}
+		if exists {
+			refused.existence = counterExists
+		}
+		return refused
 	}
 	return nil
 }
@@ -49,13 +54,18 @@ func (s step) requireWithin(o *counter.Operation, key string, b counter.Bounds) 
 // explainRequire explains why Require was refused.
 func (r *refusal) explainRequire(o *counter.Operation) *counter.Error {
 	err := &counter.Error{Code: counter.ConditionFailed, Key: r.key, Value: r.found}
-	subject := "the counter " + strconv.Quote(r.key)
-	if r.code == counter.RevisionMismatch {
-		subject, err.Param = "the group's modRevision", "modRevision"
-	} else if o.Contributor != "" {
+	subject, state := "the counter "+strconv.Quote(r.key), fmt.Sprint("is ", r.found)
+	switch {
+	case r.code == counter.RevisionMismatch:
+		subject, err.Param = "the modRevision", "modRevision"
+	case o.Contributor != "":
 		subject = "the contribution of " + strconv.Quote(o.Contributor) + " to " + subject
+	case r.existence == counterMissing:
+		state = "does not exist or has expired"
+	case r.existence == existenceUnknown && r.found == 0:
+		state = "is 0 or does not exist"
 	}
-	err.Detail = fmt.Sprintf("%s is %d, and %s is required; nothing was changed", subject, r.found, r.required(o))
+	err.Detail = fmt.Sprintf("%s of the group %q %s, and %s is required; nothing was changed", subject, o.Group, state, r.required(o))
 	return err
 }
 

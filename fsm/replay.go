@@ -51,7 +51,17 @@ type refusal struct {
 	found     int64  // depends on code; see the format above
 	key       string // only for condition_failed
 	expiresMs int64  // of the counter that would have crossed a bound; 0 for never
+	// existence is that of the counter of a condition_failed. It is not stored, so a retry does not know it.
+	existence existence
 }
+
+type existence uint8
+
+const (
+	existenceUnknown existence = iota
+	counterExists
+	counterMissing
+)
 
 // explain converts r into the error that is returned to the sender of m. It never advises another
 // value or "clamp": a bound can be the guard that keeps a batch from counting twice.

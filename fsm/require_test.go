@@ -34,6 +34,24 @@ func TestFailedConditionIsRemembered(t *testing.T) {
 	}
 }
 
+func TestFailedConditionSaysWhatItFound(t *testing.T) {
+	n := newNode(t, fsm.Config{})
+	n.apply(at(500, raise(7)))
+	n.apply(at(1000, mutation(increase("round", by("zero", 0), by("two", 2)))))
+	for key, states := range map[string][]string{ // of the first attempt and of a retry
+		"two":  {"is 2", "is 2"},
+		"zero": {"is 0", "is 0 or does not exist"},
+		"open": {"does not exist or has expired", "is 0 or does not exist"},
+	} {
+		for _, state := range states {
+			want := `the counter "` + key + `" of the group "round" ` + state + ", and 1 is required; nothing was changed"
+			if got := n.apply(at(2000, under(key, mutation(require("round", by(key, 1)))))).Err; got == nil || got.Detail != want {
+				t.Errorf("got %v, want %s", got, want)
+			}
+		}
+	}
+}
+
 func TestIDsHaveEventsFromLevel7(t *testing.T) {
 	for level, want := range map[fsm.Level][]string{6: {"increase "}, 7: {"once a", "increase "}} {
 		var p published
