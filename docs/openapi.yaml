@@ -2482,6 +2482,12 @@ components:
         counters: {$ref: "#/components/schemas/Counters"}
         expires: {$ref: "#/components/schemas/Expires"}
         contributions: {$ref: "#/components/schemas/Contributions"}
+        exclusive:
+          description: >-
+            Only in a query, if the part reads one key for the caller's own user, and an `exclusive` rule covers that key. A
+            contribution to one of these keys withdraws the caller's contributions to the others.
+          type: array
+          items: {$ref: "#/components/schemas/Key"}
         version: {$ref: "#/components/schemas/Version"}
     CounterReading:
       type: object

@@ -198,3 +198,23 @@ func TestEachPartNeedsItsPermissions(t *testing.T) {
 		}
 	})
 }
+
+func TestQueryNamesTheAnswersOfAPoll(t *testing.T) {
+	asUser(t, func(t *testing.T, n *clustertest.Node, _ func(method, target, body string), setRules func(string)) {
+		setRules(`[{groups: ["*"], may: [read, watch, contributors]}, {groups: [poll], keys: [tea, coffee], may: [contribute], max: 1, exclusive: true}]`)
+		for part, named := range map[string]bool{
+			`{"group":"poll","keys":["tea"],"user":"ann"}`:  true,
+			`{"group":"poll","keys":["tea"],"user":"bob"}`:  false,
+			`{"group":"poll","keys":["open"],"user":"ann"}`: false,
+			`{"group":"post","keys":["tea"],"user":"ann"}`:  false,
+			`{"group":"poll","user":"ann"}`:                 false,
+		} {
+			for _, target := range []string{"/v1/query", "/v1/query?wait=0s"} {
+				got := n.Do("POST", target, reads(part))
+				if !got.OK() || strings.Contains(string(got.Body), `,"exclusive":["tea","coffee"]}]`) != named {
+					t.Errorf("%s %s: got %s", target, part, got.Body)
+				}
+			}
+		}
+	})
+}

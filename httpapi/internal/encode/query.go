@@ -13,7 +13,14 @@ func AppendResult(out []byte, p *query.Part, r *query.Result, quoted bool) []byt
 		return AppendPartError(out, r.Err)
 	case p.Kind == query.Counters:
 		out = opjson.AppendReading(out, &r.Reading, false, quoted)
-		return out[:len(out)-1]
+		if p.Exclusive == nil {
+			return out[:len(out)-1]
+		}
+		out = append(out[:len(out)-len("}\n")], `,"exclusive":[`...)
+		for _, key := range p.Exclusive {
+			out = append(opjson.AppendString(out, key), ',')
+		}
+		return append(out[:len(out)-1], "]}"...)
 	case p.Kind == query.Hold:
 		return AppendHolds(out, r.Hold, quoted)
 	case p.Kind == query.Presence:

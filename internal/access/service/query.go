@@ -18,7 +18,7 @@ func (s *Service) PartsMax(c *Caller) int {
 }
 
 // Query reads all parts at one revision, and counts as one read. A part that is refused has its
-// error in its result. The read is linearizable unless stale is true.
+// error in its result. The read is linearizable unless stale is true. It sets Exclusive in the parts.
 func (s *Service) Query(ctx context.Context, c *Caller, parts []query.Part, stale bool) (query.Reply, *counter.Error) {
 	if err := s.checkQuery(c, parts); err != nil {
 		return query.Reply{}, err
@@ -27,7 +27,7 @@ func (s *Service) Query(ctx context.Context, c *Caller, parts []query.Part, stal
 	var reads []query.Part
 	for i, p := range parts {
 		if results[i].Err = s.permitPart(c, &p); results[i].Err == nil {
-			reads = append(reads, p)
+			reads, parts[i].Exclusive = append(reads, p), p.Exclusive
 		}
 	}
 	reply, err := s.readParts(ctx, c, c.counted(), reads, stale)
@@ -85,6 +85,9 @@ func (s *Service) permitPart(c *Caller, p *query.Part) (err *counter.Error) {
 		p.Keys, err = s.checkRead(c, p.Group, p.Keys)
 		if err == nil && p.User != "" {
 			p.Keys, err = checkContributor(c, p.Group, p.Keys, p.User)
+		}
+		if err == nil && len(p.Keys) == 1 && p.User == c.Principal.User {
+			p.Exclusive = c.Principal.ExclusiveKeys(p.Group, p.Keys[0])
 		}
 		return err
 	case query.Hold:

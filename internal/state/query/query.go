@@ -45,6 +45,9 @@ type Part struct {
 	// Names, unless nil, selects these entries of a ranking instead of a page. They are distinct.
 	Names []string
 	TTL   counter.Expiry
+	// Exclusive is not read, but repeated in the result: the answers of the poll to which the part's one
+	// key belongs. A page needs them to show a changed vote before the node has responded.
+	Exclusive []string
 }
 
 // Entries returns how many entries of a ranking the part asks for.
@@ -76,7 +79,7 @@ func (p *Part) AppendID(id []byte) []byte {
 		id[len(id)-1] = 1
 	}
 	id = binary.AppendVarint(binary.AppendVarint(id, int64(p.Page.Limit)), p.TTL.Ms)
-	for _, list := range [][]string{{p.Group, p.Key, p.Ranking, p.User, p.Page.Around}, p.Keys, p.Names} {
+	for _, list := range [][]string{{p.Group, p.Key, p.Ranking, p.User, p.Page.Around}, p.Keys, p.Names, p.Exclusive} {
 		id = binary.AppendUvarint(id, uint64(len(list)))
 		for _, text := range list {
 			id = wire.AppendText(id, text)

@@ -72,13 +72,20 @@ export class Stores {
   }
 
   /**
+   * Shows the value at once, and passes it to the client, whose queue keeps the order. It never rejects.
+   *
    * @param {string} name
    * @param {Int64} value
    */
   contribute(name, value) {
     if (typeof value !== 'bigint' && !Number.isSafeInteger(value)) throw new TypeError('a contribution is an integer; for a click, use toggle or () => set(5)')
     const { store, release } = this.#hold(name)
-    return store.contribute(value || 0).finally(release)
+    const { group, keys: [key] } = JSON.parse(name)
+    /** @type {{}} */
+    const options = { [CLICK]: true }
+    const change = value ? this.#tally.contribute(group, key, { ...options, value }) : this.#tally.withdraw(group, key, options)
+    if (value) for (const { store: other } of this.#open.values()) other.yieldTo(group, key, change)
+    return store.show(value || 0, change).finally(release)
   }
 
   /** @param {string} name */
@@ -124,6 +131,8 @@ class Store {
   #calling = false
   /** @type {Int64 | undefined} the contribution that the queue will still send */
   #queued
+  /** @type {string[] | undefined} of the poll that the counter belongs to; the nodes know them from their rules */
+  #answers
   /** @type {(() => void) | undefined} */
   #leaveQueue
   /** @type {{plain: Unseen, own: Unseen, stop: () => void} | undefined} own is for the user's contribution */
@@ -173,23 +182,35 @@ class Store {
   }
 
   /**
-   * Shows the value at once, and passes it to the client, whose queue keeps the order. It never rejects.
+   * Shows the user's contribution as withdrawn, if a vote for another answer of its poll withdraws it.
+   *
+   * @param {string} group
+   * @param {string} key
+   * @param {Promise<unknown>} vote
+   */
+  yieldTo(group, key, vote) {
+    const part = /** @type {{group?: string, keys: string[], mine?: boolean}} */ (this.#part)
+    if (!part.mine || part.group !== group || part.keys[0] === key || !this.#answers?.includes(key)) return
+    const { wanted, result } = this.state
+    if (wanted !== undefined || result?.contributions?.[part.keys[0]]?.value) void this.show(0, vote, false)
+  }
+
+  /**
+   * Shows the contribution that a change leaves, until a result has its outcome.
    *
    * @param {Int64} value
+   * @param {Promise<unknown>} change
+   * @param {boolean} [showsRefusal]
    */
-  contribute(value) {
-    const { group, keys: [key] } = /** @type {{group: string, keys: string[]}} */ (this.#part)
-    /** @type {{}} */
-    const options = { [CLICK]: true }
-    const change = value === 0 ? this.#tally.withdraw(group, key, options) : this.#tally.contribute(group, key, { ...options, value })
-    this.#settled = this.#showOutcome(change)
+  show(value, change, showsRefusal = true) {
+    this.#settled = this.#showOutcome(change, showsRefusal)
     this.#doubted = undefined
     this.#update({ wanted: value, refusal: undefined })
     return this.#settled
   }
 
-  /** @type {(change: Promise<unknown>) => Promise<void>} only the last click decides what is shown */
-  async #showOutcome(change) {
+  /** @type {(change: Promise<unknown>, showsRefusal?: boolean) => Promise<void>} only the last click decides what is shown */
+  async #showOutcome(change, showsRefusal = true) {
     const click = ++this.#clicks
     const term = this.#term
     this.#calling = true
@@ -198,7 +219,7 @@ class Store {
     if (click !== this.#clicks) return this.#settled
     this.#calling = false
     // The next user must not see the error. It shows before the read, during which the page may be left.
-    if (refusal && term === this.#term) {
+    if (refusal && showsRefusal && term === this.#term) {
       this.#doubted = refusal.definite === false ? this.state.wanted : undefined
       this.#update({ refusal })
     }
@@ -212,7 +233,7 @@ class Store {
     const { group, keys, mine } = /** @type {{group: string, keys: string[], mine?: boolean}} */ (this.#part)
     this.#leaveQueue?.()
     this.#queued = undefined
-    if (mine) this.#leaveQueue = this.#queue.follow(group, keys[0], (value, refusal) => this.#showQueued(value, refusal))
+    if (mine) this.#leaveQueue = this.#queue.follow(group, keys[0], (value, refusal) => this.#showQueued(value, refusal), this.#answers)
   }
 
   /**
@@ -267,6 +288,9 @@ class Store {
     if (result.revision < this.#floor && monotonicMs() < this.#floorEndMs) return this.#update({ error: undefined })
     this.#floor = 0
     this.#update({ result, error: undefined, refusal: this.#refusalAt(result) })
+    if (JSON.stringify(result.exclusive) === JSON.stringify(this.#answers)) return
+    this.#answers = result.exclusive
+    this.#followQueue()
   }
 
   /** @param {any} result ends the error of a click with an unknown outcome, if it has that click */

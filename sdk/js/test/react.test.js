@@ -137,6 +137,65 @@ test('liveContribution shares the state of a hook, and is silent after stop', as
   assert.equal(tally.streams.size, 0)
 })
 
+/** Shows the answers of a poll in which the user has voted for tea, with results that never arrive by themselves. */
+async function poll() {
+  const tally = new Client()
+  const answers = ['tea', 'coffee', 'water']
+  /** @type {Record<string, import('../types/index.d.ts').ShownContribution>} */
+  const shown = {}
+  const buttons = Object.fromEntries(answers.map((key) => [key, liveContribution(/** @type {any} */ (tally), 'poll', key, (now) => (shown[key] = now))]))
+  const resultOf = (/** @type {string} */ key, /** @type {string | undefined} */ vote, revision = 1) =>
+    ({ revision, exclusive: answers, counters: { [key]: 7 + Number(key === vote) }, contributions: { [key]: { value: Number(key === vote) } } })
+  for (const { part, callback } of tally.streams) callback([resultOf(part.keys[0], 'tea')])
+  const text = () => answers.map((key) => `${shown[key].value}/${shown[key].counter}${shown[key].error ? '!' : ''}`).join(' ')
+  const textOf = (/** @type {string | undefined} */ vote) => answers.map((key) => (key === vote ? '1/8' : '0/7')).join(' ')
+  return { tally, answers, buttons, resultOf, text, textOf }
+}
+
+test('every short sequence of taps in a poll shows and stores the answer that the user means', async () => {
+  for (let number = 0; number < 6 ** 3; number++) {
+    const { tally, answers, buttons, resultOf, text, textOf } = await poll()
+    /** @type {string | undefined} */
+    let stored = 'tea'
+    /** @type {string | undefined} */
+    let meant = 'tea'
+    let revision = 1
+    /** @type {(() => void)[]} */
+    const writes = []
+    const write = (/** @type {() => void} */ apply) => new Promise((resolve) => writes.push(() => resolve((revision++, apply()))))
+    Object.assign(tally, {
+      contribute: (/** @type {string} */ _, /** @type {string} */ key) => write(() => (stored = key)),
+      withdraw: (/** @type {string} */ _, /** @type {string} */ key) => write(() => (stored = stored === key ? undefined : stored)),
+      query: async (/** @type {any[]} */ [part]) => ({ results: [resultOf(part.keys[0], stored, revision)] }),
+    })
+    // A digit chooses an answer, and whether the oldest write is applied before the next tap.
+    const steps = [...number.toString(6).padStart(3, '0')].map(Number)
+    for (const step of steps) {
+      const key = answers[step % 3]
+      void buttons[key].toggle()
+      meant = meant === key ? undefined : key
+      assert.equal(text(), textOf(meant), `${steps}`)
+      if (step >= 3) writes.shift()?.()
+      await new Promise(setImmediate)
+      assert.equal(text(), textOf(meant), `${steps}`)
+    }
+    for (const apply of writes) apply()
+    await new Promise(setImmediate)
+    assert.deepEqual([stored, text()], [meant, textOf(meant)], `${steps}`)
+  }
+})
+
+test('a refused vote brings the earlier answer back, and a stored one does not', async () => {
+  const { tally, buttons, text, textOf } = await poll()
+  const refused = buttons.coffee.toggle()
+  tally.calls[0].reject(new Error('closed'))
+  await refused
+  assert.equal(text(), '1/8 0/7! 0/7')
+  const operations = /** @type {any} */ ([{ op: 'contribute', group: 'poll', counters: { coffee: '1' } }])
+  tally[QUEUED].publish([{ item: { operations, madeMs: 0 }, isLeftover: true }])
+  assert.equal(text(), textOf('coffee'))
+})
+
 test('the contribution is unknown until it is loaded or set, and toggle does not guess it', async () => {
   const tally = new Client()
   /** @type {unknown[]} */

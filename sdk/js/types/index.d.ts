@@ -698,6 +698,8 @@ export interface GroupResult {
   expires?: Record<string, string>
   /** Only with `user` or `mine`. */
   contributions?: Record<string, Contribution>
+  /** Only with `mine` and one key, which is an answer of a poll: all answers, of which the user can choose one. */
+  exclusive?: string[]
 }
 
 export interface PresenceResult {

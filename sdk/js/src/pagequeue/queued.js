@@ -47,9 +47,10 @@ export class Queued {
    * @param {string} group
    * @param {string} key
    * @param {(value: Int64 | undefined, failure?: unknown) => void} changed also receives the error of the last change
+   * @param {readonly string[]} [answers] the keys whose votes withdraw this contribution under the nodes' rules
    * @returns {() => void} ends the reports
    */
-  follow(group, key, changed) {
+  follow(group, key, changed, answers = []) {
     /** @type {Int64 | undefined} */
     let reported
     /** @type {Change | undefined} */
@@ -59,11 +60,11 @@ export class Queued {
       let last
       for (const change of changes) {
         for (const operation of change.item.operations) {
-          const value = contributionOf(operation, group, key)
+          const value = contributionOf(operation, group, key, answers)
           if (value === undefined) continue
           begun ||= change.isLeftover
           last = value
-          newest = change
+          newest = value === 0 && operation.op === 'contribute' ? undefined : change // a vote's error belongs to its own answer
         }
       }
       if (!begun || last === reported) return
@@ -76,11 +77,12 @@ export class Queued {
 /**
  * Returns the contribution that an operation leaves in a counter, if it decides that alone.
  *
- * @type {(operation: Operation, group: string, key: string) => Int64 | undefined}
+ * @type {(operation: Operation, group: string, key: string, answers: readonly string[]) => Int64 | undefined}
  */
-function contributionOf({ op, group, keys, counters = {}, keep, exclusive }, ofGroup, key) {
+function contributionOf({ op, group, keys, counters = {}, keep, exclusive }, ofGroup, key, answers) {
   if (group !== ofGroup || keep !== undefined) return undefined
   if (op === 'contribute' && hasOwn(counters, key)) return decodeInt64(Reflect.get(counters, key))
+  if (op === 'contribute' && answers.some((answer) => hasOwn(counters, answer))) return 0
   const withdrawn = op === 'withdraw' ? keys : exclusive
   return withdrawn?.includes(key) ? 0 : undefined
 }
