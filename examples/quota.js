@@ -31,9 +31,9 @@ export async function bill(service, call, used, monthsLater = 0) {
   const usage = groupOf(call, monthsLater)
   try {
     await service.batch([
-      { op: 'require', group: usage, key: 'closed', value: 0 },
-      // Creates the counter, so that closing needs no memory.
-      { op: 'set', group: usage, key: 'closed', value: 0, keep: 'highest' },
+      // Opens a new month, but never one that was closed.
+      { op: 'set', group: usage, key: 'open', value: 1, keep: 'lowest' },
+      { op: 'require', group: usage, key: 'open', value: 1 },
       { op: 'increaseContribution', group: usage, key: 'tokens', user: model, value: used },
       { op: 'increaseContribution', group: usage, key: 'micros', user: model, value: used * price },
     ], { once: { id, group: groupOf(call) } })

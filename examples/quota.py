@@ -43,9 +43,9 @@ def bill(tally: Client, customer: str, month: str, call_id: str, tokens: int, mo
         try:
             tally.batch(
                 once,
-                {"op": "require", "group": usage, "counters": {"closed": 0}},
-                # Creates the counter, so that closing needs no memory.
-                {"op": "set", "group": usage, "counters": {"closed": 0}, "keep": "highest"},
+                # Opens a new month, but never one that was closed.
+                {"op": "set", "group": usage, "counters": {"open": 1}, "keep": "lowest"},
+                {"op": "require", "group": usage, "counters": {"open": 1}},
                 {"op": "increase-contribution", "group": usage, "user": model, "counters": line},
             )
             return
@@ -60,7 +60,7 @@ def bill(tally: Client, customer: str, month: str, call_id: str, tokens: int, mo
 def close(tally: Client, customer: str, month: str) -> JSON:
     """Closes a month, and returns its final invoice."""
     usage = group_of(customer, month)
-    tally.batch({"op": "set", "group": usage, "counters": {"closed": 1}})
+    tally.batch({"op": "set", "group": usage, "counters": {"open": 0}})
     return invoice(tally, customer, month)
 
 
@@ -74,7 +74,7 @@ def invoice(tally: Client, customer: str, month: str) -> JSON:
     group, *units = results
     counters = group["counters"]
     lines = {f"{e['user']}:{unit['key']}": e["value"] for unit in units for e in unit["entries"]}
-    return {"closed": counters.get("closed") == 1, "micros": counters.get("micros", 0), "lines": lines}
+    return {"closed": counters.get("open") == 0, "micros": counters.get("micros", 0), "lines": lines}
 
 
 def group_of(customer: str, month: str) -> str:

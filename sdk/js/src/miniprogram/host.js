@@ -23,7 +23,7 @@
  * @property {(listener: () => void) => void} onError
  * @property {(listener: () => void) => void} onClose
  * @property {(options: {data: string, fail: Fail}) => void} send
- * @property {(options: {fail: Fail}) => void} close
+ * @property {(options: {code?: number, fail: Fail}) => void} close
  *
  * Old versions of WeChat and some targets of uni-app lack the optional functions.
  * @typedef {object} Host

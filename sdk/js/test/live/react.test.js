@@ -148,6 +148,38 @@ test('the live stream of the manual', skipFor(missingForBrowser()), async (t) =>
   for (const page of [ann, bob]) await page.getByText('The stream has ended. Likes: 1').waitFor()
 })
 
+test('the poll of the manual', skipFor(missingForBrowser()), async (t) => {
+  const code = (/** @type {string} */ language, heading = 'Poll') => codeIn('docs/using/recipes.md', language, heading)[0]
+  const node = await startManualsNode(t, code('yaml'))
+  const [opening] = code('js').split('console.log')
+  await Function('url', 'serviceToken', `return (async () => {\n${code('js', 'A live room')}${opening}})()`)(node.url, node.token)
+  const service = connect(node.url, { token: node.token })
+  t.after(() => service.destroy())
+  const address = await serve(t, `${code('jsx').replace('http://127.0.0.1:8001', node.url)}
+    import { StrictMode } from 'react'
+    import { createRoot } from 'react-dom/client'
+    createRoot(document.querySelector('main')).render(<StrictMode><Poll /></StrictMode>)`)
+  const browser = await launch()
+  t.after(() => browser.close())
+  const page = await browser.newPage()
+  await page.goto(address)
+
+  // No write arrives before the last tap, not even the request for a guest.
+  const { promise: tapped, resolve } = Promise.withResolvers()
+  await page.route(/\/v1\/(guests|groups|batch|bulk)/, (route) => tapped.then(() => route.continue()))
+  for (const [answer, texts] of [['tea', 'tea: 1,coffee: 0'], ['coffee', 'tea: 0,coffee: 1'], ['tea', 'tea: 1,coffee: 0']]) {
+    await page.getByRole('button', { name: answer }).click()
+    assert.equal(String(await page.getByRole('button').allTextContents()), texts)
+    assert.deepEqual(await page.getByRole('button', { pressed: true }).allTextContents(), [`${answer}: 1`])
+  }
+  resolve(undefined)
+  await page.waitForFunction("!Object.keys(localStorage).some((name) => name.startsWith('tally-change'))")
+  assert.deepEqual(await service.get('poll:1'), { coffee: 0, open: 1, tea: 1 })
+
+  await service.set('poll:1', 'open', 0)
+  await page.getByRole('button', { name: 'tea: 1', pressed: true, disabled: true }).waitFor()
+})
+
 test('the blog of the manual', skipFor(missingForBrowser()), async (t) => {
   const code = (/** @type {string} */ language) => codeIn('docs/using/tutorial.md', language, 'Add views, claps and a ranking')[0]
   const node = await startManualsNode(t, code('yaml'))

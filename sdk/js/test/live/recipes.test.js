@@ -1,4 +1,6 @@
-// Runs the recipes of the manual with its rules. The comment after a console.log is its output.
+// Runs each recipe of the manual as a reader would copy it: with its rules alone, on an empty cluster,
+// and with a queue that delivers every write of the backend again. The comment after a console.log is
+// its output.
 
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
@@ -8,71 +10,166 @@ import { format } from 'node:util'
 import { moveLikes } from '../../../../examples/move-likes.js'
 import { sign } from '../../../../examples/token.js'
 import { connect } from '../../src/index.js'
+import { until } from '../fakenode.js'
 import { Cluster, missingForCluster, skipFor } from './cluster.js'
 import { blocksIn } from './manual.js'
 
-const blocks = ['docs/using/recipes.md', 'docs/using/contributions.md'].flatMap(blocksIn)
-const codeOf = (/** @type {typeof blocks} */ list) => list.map((block) => block.code).join('')
-const recipeOf = (/** @type {typeof blocks[number]} */ block) => block.headings.at(-1)
+/** @typedef {ReturnType<typeof blocksIn>} Blocks */
 
-test('the recipes', skipFor(missingForCluster()), async (t) => {
+const SECRET = 'a secret of at least 32 characters'
+const SERVICE_TOKEN = sign(SECRET, 'backend', 'service')
+const UUID_V7 = /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/
+const needsCluster = skipFor(missingForCluster())
+
+const recipes = Map.groupBy(blocksIn('docs/using/recipes.md'), ({ headings }) => headings[2])
+const leaderboards = Map.groupBy(blocksIn('docs/using/contributions.md').filter(({ headings }) => headings[2] === 'Recipes for leaderboards'), ({ headings }) => headings[3])
+const room = recipes.get('A live room') ?? []
+/** @type {(blocks: Blocks, language: string) => string[]} */
+const codeOf = (blocks, language) => blocks.filter((block) => block.language === language).map(({ code }) => code)
+/** @type {(...headings: string[]) => Blocks} returns the function send, and these sections of the room */
+const sectionsOf = (...wanted) => room.filter(({ headings, language }) => (headings[3] ? wanted.includes(headings[3]) : language === 'js'))
+
+/**
+ * Starts a node with the rules of a recipe, and connects the clients that the manual names.
+ *
+ * @param {import('node:test').TestContext} t
+ * @param {Blocks} recipe
+ */
+async function prepare(t, recipe) {
   const cluster = await Cluster.prepare()
   t.after(() => cluster.end())
-  const secret = 'a secret of at least 32 characters'
   const file = (/** @type {string} */ name, /** @type {string} */ content) => {
     writeFileSync(path.join(cluster.directory, name), content, { mode: 0o600 })
     return path.join(cluster.directory, name)
   }
+  const rules = codeOf(recipe, 'yaml').join('')
   Object.assign(cluster.environment, {
     TALLY_IDENTITY: 'jwt',
-    TALLY_JWT_SECRET_FILE: file('secret', secret),
-    TALLY_GUEST_SECRET_FILE: file('guest-secret', `${secret}, for guests`),
-    TALLY_USER_RULES_FILE: file('rules.yaml', codeOf(blocks.filter((block) => block.language === 'yaml'))),
-    TALLY_TOKEN: sign(secret, 'operator', 'admin'),
+    TALLY_JWT_SECRET_FILE: file('secret', SECRET),
+    TALLY_TOKEN: sign(SECRET, 'operator', 'admin'),
+    ...(rules && { TALLY_USER_RULES_FILE: file('rules.yaml', rules) }),
+    ...(rules.includes('guests') && { TALLY_GUEST_SECRET_FILE: file('guest-secret', `${SECRET}, for guests`) }),
   })
   await cluster.run('up', '--nodes', '1')
 
-  const scripts = blocks.filter((block) => block.language === 'js')
-  const recipes = new Set(scripts.map(recipeOf))
-  assert.notEqual(recipes.size, 0)
-  const requests = t.mock.method(globalThis, 'fetch').mock
-  for (const recipe of recipes) {
-    await t.test(recipe, async (t) => {
-      const clients = [sign(secret, 'ann'), sign(secret, 'bob'), sign(secret, 'backend', 'service')].map((token) => connect(cluster.nodes.n1, { token }))
-      t.after(() => Promise.all(clients.map((client) => client.destroy())))
-      const code = codeOf(scripts.filter((block) => recipeOf(block) === recipe))
-      /** @type {string[]} */
-      const printed = []
-      const console = { log: (/** @type {unknown[]} */ ...parts) => printed.push(format(...parts)) }
-      await Function('ann', 'bob', 'service', 'console', 'url', 'serviceToken', `return (async () => {\n${code}})()`)(...clients, console, cluster.nodes.n1, sign(secret, 'backend', 'service'))
-      assert.notEqual(printed.length, 0)
-      assert.deepEqual(printed, [...code.matchAll(/^console\.log.* \/\/ (.*)$/gm)].map(([, output]) => output))
-    })
+  const url = cluster.nodes.n1
+  const queue = new Queue(url)
+  // The option guest works only in a browser. Without a rule for guests, the response has no token.
+  const { token } = await (await fetch(`${url}/v1/guests`, { method: 'POST' })).json()
+  const clients = {
+    guest: connect(url, { token }),
+    ann: connect(url, { token: sign(SECRET, 'ann') }),
+    bob: connect(url, { token: sign(SECRET, 'bob') }),
+    service: connect(url, { token: SERVICE_TOKEN, fetch: queue.fetch }),
+  }
+  t.after(() => Promise.all(Object.values(clients).map((client) => client.destroy())))
+  return { url, queue, ...clients }
+}
+
+/** Delivers each write of the backend twice, and again later. A new delivery has no idempotency key in common. */
+class Queue {
+  /** @type {(() => Promise<Response>)[]} */
+  #applied = []
+  #url
+
+  /** @param {string} url */
+  constructor(url) {
+    this.#url = url
   }
 
-  await t.test('all keys are UUIDv7s, which a full table evicts without an alarm', () => {
-    const keys = requests.calls.flatMap(({ arguments: [, init] }) => new Headers(init?.headers).get('Idempotency-Key') ?? [])
-    assert.notEqual(keys.length, 0)
-    for (const key of keys) assert.match(key, /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/)
-  })
+  /** @type {(url: string, init: any) => Promise<Response>} returns the error of a duplicate, which the recipe must handle */
+  fetch = async (url, init) => {
+    const first = await fetch(url, init)
+    if (!first.ok || (init.method ?? 'GET') === 'GET' || url.includes('/v1/query')) return first
+    const { 'Idempotency-Key': key, ...headers } = init.headers
+    if (key) assert.match(key, UUID_V7, 'a full idempotency table evicts only UUIDv7s without an alarm')
+    const body = init.body?.replaceAll(/"idempotencyKey":"[^"]*",|,"idempotencyKey":"[^"]*"/g, '')
+    const deliver = () => fetch(url, { method: init.method, headers, body })
+    this.#applied.push(deliver)
+    const second = await deliver()
+    return second.ok ? first : second
+  }
 
-  await t.test('From guest to account', async (t) => {
-    const url = cluster.nodes.n1
-    const ann = connect(url, { token: sign(secret, 'ann') })
-    const service = connect(url, { token: sign(secret, 'backend', 'service') })
-    t.after(() => Promise.all([ann.destroy(), service.destroy()]))
-    const guest = await (await fetch(`${url}/v1/guests`, { method: 'POST' })).json()
-    const stories = ['story:1', 'story:2', 'story:3']
-    for (const story of stories) await service.contribute(story, 'likes', { user: guest.user })
-    await ann.contribute('story:2', 'likes') // earlier, on another device
-
-    await moveLikes(service, url, guest.token, 'ann').next() // interrupted after the first like
-    const moved = []
-    for await (const group of moveLikes(service, url, guest.token, 'ann')) moved.push(group)
-    assert.deepEqual(moved, ['story:2', 'story:3'])
-    for (const story of stories) {
-      const { likes } = await ann.contributions(story)
-      assert.deepEqual([likes.value, likes.counter], [1, 1], story)
+  /** Delivers all earlier writes again, newest first, and checks that none changes a counter. */
+  redeliver = async () => {
+    const before = await this.#counters()
+    for (const deliver of this.#applied.toReversed()) {
+      const response = await deliver()
+      assert.deepEqual(await this.#counters(), before, await response.text())
     }
+  }
+
+  async #counters() {
+    const response = await fetch(`${this.#url}/v1/groups?counters=true`, { headers: { Authorization: `Bearer ${SERVICE_TOKEN}` } })
+    /** @type {{groups: {group: string, counters: object}[]}} */
+    const { groups } = await response.json()
+    return groups.map(({ group, counters }) => ({ group, ...counters, viewers: 'come and go' }))
+  }
+}
+
+/**
+ * Runs the code of a recipe, compares what it prints, and returns the value of an expression after it.
+ *
+ * @param {Awaited<ReturnType<typeof prepare>>} setting
+ * @param {Blocks} recipe
+ */
+async function run({ queue, ...setting }, recipe, result = 'undefined') {
+  const code = codeOf(recipe, 'js').join('')
+  /** @type {string[]} */
+  const printed = []
+  const console = { log: (/** @type {unknown[]} */ ...parts) => printed.push(format(...parts)), warn: assert.fail }
+  const names = { ...setting, console, fetch: queue.fetch, serviceToken: SERVICE_TOKEN }
+  const value = await Function(...Object.keys(names), `return (async () => {\n${code}\nreturn ${result}})()`)(...Object.values(names))
+  assert.notEqual(printed.length, 0)
+  assert.deepEqual(printed, [...code.matchAll(/^console\.log.* \/\/ (.*)$/gm)].map(([, output]) => output))
+  await queue.redeliver()
+  return value
+}
+
+for (const [name, recipe] of [...recipes, ...leaderboards, /** @type {const} */ (['A poll without a room', sectionsOf('Poll')])]) {
+  if (codeOf(recipe, 'js').length > 0) test(name, needsCluster, async (t) => run(await prepare(t, recipe), recipe))
+}
+
+test('a room that is still open', needsCluster, async (t) => {
+  const setting = await prepare(t, room)
+  const recipe = room.slice(0, room.findIndex(({ headings }) => headings[3] === 'Ban a viewer'))
+  const { startBattle, cheer, rose, boardsAt, watch } = await run(setting, recipe, '{ startBattle, cheer, rose, boardsAt, watch }')
+
+  await t.test('a viewer who leaves and returns is one unique viewer', async () => {
+    /** @type {Record<string, number>} */
+    let shown = {}
+    watch(setting.ann, (/** @type {typeof shown} */ counters) => (shown = counters))
+    await until(() => shown.viewers === 1)
+    watch(setting.guest, () => {})
+    await until(() => shown.viewers === 2)
+    assert.equal(shown.unique, 2)
   })
+
+  await t.test('a start that arrives after its deadline opens no battle', async () => {
+    await startBattle({ battle: 'battle:2', endsAt: new Date(Date.now() - 60_000).toISOString() })
+    assert.equal(await cheer('battle:2', 'red', { ...rose, id: 'late', coins: 1 }), 'condition_failed')
+  })
+
+  await t.test('boards follow the local calendar', () => {
+    const [summer, winter] = ['2030-10-27T00:30:00Z', '2030-10-27T01:30:00Z'].map((time) => boardsAt(time, 'Europe/Berlin'))
+    assert.deepEqual([summer.hour, winter.hour, summer.day], ['board:2030-10-27T2+02:00', 'board:2030-10-27T2+01:00', winter.day])
+    assert.equal(boardsAt('2030-12-31T12:00:00Z', 'Europe/Berlin').week, 'board:2031-W1')
+  })
+})
+
+test('From guest to account', needsCluster, async (t) => {
+  const { url, ann, service } = await prepare(t, recipes.get('From guest to account') ?? [])
+  const guest = await (await fetch(`${url}/v1/guests`, { method: 'POST' })).json()
+  const stories = ['story:1', 'story:2', 'story:3']
+  for (const story of stories) await service.contribute(story, 'likes', { user: guest.user })
+  await ann.contribute('story:2', 'likes') // earlier, on another device
+
+  await moveLikes(service, url, guest.token, 'ann').next() // interrupted after the first like
+  const moved = []
+  for await (const group of moveLikes(service, url, guest.token, 'ann')) moved.push(group)
+  assert.deepEqual(moved, ['story:2', 'story:3'])
+  for (const story of stories) {
+    const { likes } = await ann.contributions(story)
+    assert.deepEqual([likes.value, likes.counter], [1, 1], story)
+  }
 })
