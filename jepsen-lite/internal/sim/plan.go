@@ -174,7 +174,7 @@ func (p Plan) configure(config *server.Config) {
 	}
 	config.History = 0
 	if p.History {
-		config.History = 72 * time.Hour // longer than any clock is wrong
+		config.History, config.HistoryChosen = 72*time.Hour, true // longer than any clock is wrong
 	}
 	if p.LatePublisher {
 		config.Between.Publisher = func(inner fsm.Publisher) fsm.Publisher { return &latePublisher{Publisher: inner} }
