@@ -3,13 +3,11 @@ package examples
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -32,56 +30,12 @@ func TestExamples(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	c := openCluster(ctx, t)
-	t.Run("seats", func(t *testing.T) { testSeats(ctx, t, c) })
 	t.Run("quota", func(t *testing.T) { testQuota(ctx, t, c) })
 	t.Run("usage", func(t *testing.T) { testUsage(ctx, t, c) })
 }
 
 // workers is how many processes of an example run at the same time.
 const workers = 4
-
-// testSeats sends each order to two workers. There are too few seats, and every fifth order is refunded.
-func testSeats(ctx context.Context, t *testing.T, c *cluster) {
-	const capacity, orders = 100, 90
-	open := func() func(string) string {
-		return insist(t, recipetest.Start(ctx, t, filepath.Join(c.dir, "seats"), c.urls...))
-	}
-	office := open()
-	office(fmt.Sprint("capacity 1 ", capacity))
-	var deliveries atomic.Int64
-	var answers [2 * orders]string
-	inParallel(func() {
-		ask := open()
-		for n := deliveries.Add(1) - 1; n < 2*orders; n = deliveries.Add(1) - 1 {
-			order := fmt.Sprint(n/2, " 2")
-			ask("reserve " + order)
-			answers[n] = ask("pay " + order)
-			if n/2%5 == 0 {
-				answers[n] = ask("refund " + order)
-			}
-			if n == orders/2 {
-				c.killLeader(ctx)
-			}
-		}
-	})
-	c.restart(ctx)
-	office("stop")
-	var states map[string]string
-	c.check(json.Unmarshal([]byte(office("orders")), &states))
-	seats := map[string]int64{}
-	for n, answer := range answers {
-		seats[answer]++ // an order has two answers and two seats
-		if state := states[fmt.Sprint(n/2)]; state != answer {
-			t.Errorf("order %d was told %q, and is %q", n/2, answer, state)
-		}
-	}
-	reading, err := c.client.Get(ctx, "show", "paid", "refunded", "seats")
-	want := []counter.Counter{{Key: "paid", Value: seats["paid"]}, {Key: "refunded", Value: seats["refunded"]}, {Key: "seats", Value: capacity - seats["paid"]}}
-	// Each worker may have freed the seats of one order after the last buyer was refused.
-	if !slices.Equal(reading.Counters, want) || seats["paid"] > capacity || seats["paid"] < capacity-2*workers {
-		t.Errorf("the show has %v (%v), and the answers add up to %v", reading.Counters, err, want)
-	}
-}
 
 func testQuota(ctx context.Context, t *testing.T, c *cluster) {
 	needPython(t)
@@ -190,7 +144,7 @@ func inParallel(work func()) {
 // cluster has three nodes.
 type cluster struct {
 	t      *testing.T
-	dir    string // with the programs
+	dir    string // with the program
 	nodes  []*launch.Node
 	urls   []string
 	client *client.Client
@@ -202,10 +156,6 @@ func newCluster(ctx context.Context, t *testing.T) *cluster {
 	c := &cluster{t: t, dir: t.TempDir()}
 	if err := os.Symlink(need.Tally(t), filepath.Join(c.dir, "tally")); err != nil {
 		t.Fatal(err)
-	}
-	build := exec.CommandContext(ctx, "go", "build", "-o", c.dir, "./seats")
-	if output, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, output)
 	}
 	var err error
 	c.nodes, err = launch.Nodes(c.dir, 3, 0, filepath.Join(c.dir, "tally"), "serve")

@@ -1,9 +1,8 @@
-// The option once, and the manual's recipes for seats and usage while everything arrives twice.
+// The option once, and the manual's recipes for usage while everything arrives twice.
 
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import * as quota from '../../../../examples/quota.js'
-import * as seats from '../../../../examples/seats.js'
 import { TallyError, connect } from '../../src/index.js'
 import { Cluster, missingForCluster, skipFor } from './cluster.js'
 import { codeIn } from './manual.js'
@@ -129,36 +128,6 @@ describe('once', skipFor(missingForCluster()), () => {
     await sell(['hat', 'mug'], { id: 'payment-17', group: 'shop:hats' })
     await assert.rejects(sell(['mug', 'hat'], { id: 'payment-17', group: 'shop:hats' }), { reason: 'already_applied' })
     assert.deepEqual(await tally.get('hat'), { sold: 1 })
-  })
-
-  test('payments take their seats once, or get a refund', async (t) => {
-    const service = client(t)
-    const { reserve, paid } = withClient(seats, client(t, { fetch: forgetfulFetch() }))
-    const show = 'show:1'
-    const orders = range(80).map((i) => ({ show, order: `order-${i}`, seats: 2 }))
-    const [late, punctual] = [orders.slice(0, 30), orders.slice(30)]
-    await service.set(show, 'seats', 120)
-
-    // Their reservations have expired when they are made. Only ten of them will find seats.
-    for (const order of late) assert.equal(await reserve(order, new Date(Date.now() - 1000)), 'none')
-    await deliverTwice(punctual, async (order) => assert.equal(await reserve(order), 'held'))
-
-    /** @type {Map<string, string>} */
-    const answers = new Map()
-    const pay = async (/** @type {{order: string}} */ order) => {
-      const answer = await paid(order)
-      assert.equal(answer, answers.get(order.order) ?? answer, order.order)
-      answers.set(order.order, answer)
-    }
-    await deliverTwice(orders, pay)
-    assert.deepEqual(punctual.filter(({ order }) => answers.get(order) !== 'paid'), [])
-    assert.equal([...answers.values()].filter((answer) => answer === 'paid').length, 60)
-    assert.deepEqual(await service.get(show), { seats: 0, paid: 120, refunded: 40 })
-
-    // No repeat takes the seats that become free.
-    await service.increase(show, 'seats', { value: 10 })
-    await Promise.all(orders.flatMap((order) => [reserve(order), pay(order)]))
-    assert.deepEqual(await service.get(show), { seats: 10, paid: 120, refunded: 40 })
   })
 
   test('calls are billed once for what they used', async (t) => {
