@@ -72,6 +72,16 @@ func (v *view) transfer(c change, from, to string, ifMissing error) error {
 	for _, field := range source.Counters {
 		v.draft.Carry(counter.Name{Group: from, Key: field.Key}, counter.AspectUnshared)
 	}
+	if c.when == nil { // the target is replaced, which is refused like a SET if it has holds
+		target, err := v.use(to, counter.AspectShape)
+		if err != nil {
+			v.draft.RollBack(before)
+			return err
+		}
+		for _, field := range target.Counters {
+			v.draft.Carry(counter.Name{Group: to, Key: field.Key}, counter.AspectUnheld)
+		}
+	}
 	err = v.change(&c, nil)
 	if len(v.draft.Operations) == before { // the target exists, so nothing is carried
 		v.draft.RollBack(before)

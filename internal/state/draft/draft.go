@@ -149,9 +149,9 @@ func (d *Draft) Apply(o counter.Operation) (counter.Outcome, *counter.Error) {
 	return outcome, nil
 }
 
-// Carry says that the next operations rename, copy or take the value of a counter. The transaction then
-// fails if the counter has the shares that aspect excludes. A program cannot create shares, so a counter
-// that it has deleted before has none.
+// Carry says that the next operations rename, copy, take or replace the value of a counter. The
+// transaction then fails if the counter has the shares that aspect excludes. A program cannot create
+// shares, so a counter that it has deleted before has none.
 func (d *Draft) Carry(n counter.Name, aspect counter.Aspect) {
 	wasDeleted := slices.ContainsFunc(d.Operations, func(o counter.Operation) bool {
 		return o.Kind == counter.Delete && o.Group == n.Group && (o.All || slices.Contains(o.Keys, n.Key))

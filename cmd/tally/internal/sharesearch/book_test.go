@@ -85,8 +85,10 @@ func (k *book) values() map[string]int64 {
 	return values
 }
 
+func (k *book) hasHolds() bool { return k.holds[0].has(open) || k.holds[1].has(open) }
+
 func (k *book) hasShares() bool {
-	return k.holds[0].has(open) || k.holds[1].has(open) || k.counters[a].given != [2]int64{} || k.counters[b].given != [2]int64{}
+	return k.hasHolds() || k.counters[a].given != [2]int64{} || k.counters[b].given != [2]int64{}
 }
 
 func (k *book) add(c int, amount int64) {

@@ -1,6 +1,7 @@
 package sharesearch
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -213,6 +214,16 @@ func ifApplied(p promise) promise {
 	}
 }
 
+// renamedOnto is the promise of a RENAME of the value 1 onto the group.
+func renamedOnto(k *book, _ response) error {
+	if k.hasHolds() {
+		return errors.New("it has discarded open holds")
+	}
+	k.delete(a, b)
+	k.set(a, 1)
+	return nil
+}
+
 func redisMoves() []move {
 	hasStock := func(k *book) bool { return isStock(k) && k.counters[a].own+k.held(a, -1) > 0 }
 	moves := []move{
@@ -227,7 +238,7 @@ func redisMoves() []move {
 	variants := []move{
 		command(nothing, "RENAMENX GROUP GROUPx; RENAMENX GROUPx GROUP").when(exists),
 		command(nothing, "MOVE GROUP 1; SELECT 1; MOVE GROUP 0; SELECT 0"),
-		command(just(func(k *book) { k.delete(a, b); k.set(a, 1) }), "SET GROUPx 1; RENAME GROUPx GROUP").owed(always),
+		command(renamedOnto, "SET GROUPx 1; RENAME GROUPx GROUP").owed(func(k *book) bool { return !k.hasHolds() }),
 		command(taken, "GETEX GROUP PXAT 1").when(isPlain),
 		command(ifApplied(stocked), "INCREX GROUP UBOUND 1").when(isNoHash),
 		command(replaces(0), "GETSET GROUP 0").when(isNoHash),
