@@ -1,6 +1,10 @@
 package main
 
 import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -21,6 +25,41 @@ func TestInputHasALimit(t *testing.T) {
 			t.Errorf("%d bytes: %v", size, err)
 		}
 	}
+}
+
+func TestLargeFileIsRefusedFromItsSize(t *testing.T) {
+	file, err := os.Create(filepath.Join(t.TempDir(), "large.csv"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	if err := file.Truncate(bulk.FileBytesMax + 1); err != nil {
+		t.Fatal(err)
+	}
+	_, err = (&program{Stdin: file}).readInput(t.Context(), "-", bulk.FileBytesMax)
+	if read, _ := file.Seek(0, io.SeekCurrent); read != 0 || !strings.Contains(fmt.Sprint(err), "more than 256 MiB") {
+		t.Errorf("got %v after %d bytes", err, read)
+	}
+}
+
+func TestImportKnowsCodePages(t *testing.T) {
+	url := servertest.Start(t).URL()
+	for name, middle := range map[string]string{"cp932": "\x92\x86", "CP936": "\xD6\xD0", "cp949": "\xF1\xE9", "cp950": "\xA4\xA4"} {
+		mustRun(t, "group,key,value\n"+name+","+middle+",1\n", "-e", url, "import", "--encoding", name, "-")
+		if got := mustRun(t, "", "-e", url, "get", name); got != "中\t1\n" {
+			t.Errorf("%s: got %q", name, got)
+		}
+	}
+}
+
+// Above 1,000 groups, the import reads only the groups that it finds in the cluster's list.
+func TestLargeImportReplacesNoValue(t *testing.T) {
+	url, file := servertest.Start(t).URL(), "group,key,value\n"
+	for i := range 1001 {
+		file += fmt.Sprintf("item:%d,stock,5\n", i)
+	}
+	mustRun(t, "", "-e", url, "set", "item:77", "stock=3")
+	mustFail(t, `line 79: .* is 3 in the cluster, and would become 5`, file, "-e", url, "import", "-")
 }
 
 func TestIncompleteImportSaysHowFarItGot(t *testing.T) {
@@ -78,8 +117,11 @@ func TestMergeNeedsTheMeaningOfEveryKey(t *testing.T) {
 	const file = "group,key,user,value\nlive,gifts,ann,500\nlive,gifts,bob,5\nlive,views,,7\n"
 	url := servertest.Start(t).URL()
 	mustRun(t, "", "-e", url, "contribute", "live", "ann", "likes")
-	mustFail(t, `"gifts", which are in neither.*--sums gifts`, file, "-e", url, "import", "--merge", "--exclusive", "likes", "-")
-	mustRun(t, file, "-e", url, "import", "--merge", "--sums", "gifts", "-")
+	merge := []string{"-e", url, "import", "--merge", "--merge-id", "a", "-"}
+	mustFail(t, `these keys: "gifts", "views".*--sums`, file, append(merge, "--exclusive", "likes")...)
+	mustFail(t, `these keys: "views"\n`, file, append(merge, "--sums", "gifts")...)
+	mustFail(t, `line 2 has the contribution .* only for counters without`, file, append(merge, "--sums", "*", "--if-missing", "gifts")...)
+	mustRun(t, file, append(merge, "--sums", "*", "--if-missing", "views")...)
 	if got := mustRun(t, "", "-e", url, "get", "live"); got != "gifts\t505\nlikes\t1\nviews\t7\n" {
 		t.Errorf("got %q", got)
 	}
@@ -93,8 +135,10 @@ func TestImportOfATableWithColumns(t *testing.T) {
 	mustFail(t, `has the columns "SKU", "Shelf", "Pieces", "Sold".*--group 'page:.Page path.' --counter`, file, plain...)
 	mustFail(t, "--group and --counter need each other", file, append(plain, "--group", "sku:{sku}")...)
 	mustFail(t, "line 3: .* is also in line 2; pass --add-up", file, named...)
+	mustFail(t, "want a column and the text", file, append(named, "--skip", "south")...)
+	mustRun(t, file, append(named, "--skip", "Shelf=south", "--dry-run")...)
 	mustRun(t, file, append(named, "--add-up")...)
-	mustRun(t, file, append(named, "--add-up", "--merge")...)
+	mustRun(t, file, append(named, "--add-up", "--merge", "--merge-id", "a", "--sums", "left,sold")...)
 	if got := mustRun(t, "", "-e", url, "get", "sku:A-1"); got != "left\t24\nsold\t4\n" {
 		t.Errorf("got %q", got)
 	}
@@ -103,22 +147,21 @@ func TestImportOfATableWithColumns(t *testing.T) {
 func TestMergeOfACorrectedFile(t *testing.T) {
 	const file = "group,key,value,expires\npost:1,views,800,\nold,views,1,2020-01-01T00:00:00Z\n"
 	url := servertest.Start(t).URL()
-	merge := []string{"-e", url, "import", "--merge", "-"}
-	report := mustRun(t, file, merge...)
-	id := regexp.MustCompile(`skipped\t1\nrows added\t1\n(?s:.*)merge ID\t(\w+)`).FindStringSubmatch(report)
-	if id == nil {
-		t.Fatalf("got %q", report)
+	merge := func(id string) []string {
+		return []string{"-e", url, "import", "--merge", "--sums", "views", "--merge-id", id, "-"}
+	}
+	mustFail(t, "--merge needs --merge-id", file, merge("")...)
+	if got := mustRun(t, file, merge("first")...); !strings.Contains(got, "skipped\t1\nrows added\t1\n") {
+		t.Errorf("got %q", got)
 	}
 	corrected := strings.Replace(file, "800", "900", 1) + "post:2,views,5,\n"
-	mustFail(t, `line 2: another merge has recently added to the counter "views" of "post:1".*--merge-id`, corrected, merge...)
-	if got := mustRun(t, corrected, append(merge, "--merge-id", id[1])...); !strings.Contains(got, "even if you have edited them") {
-		t.Errorf("the report hides that 900 was not applied: %q", got)
-	}
-	if got := mustRun(t, file, merge...); !strings.Contains(got, "already merged") || strings.Contains(got, "edited") {
+	mustFail(t, `"first" is taken: it names a merge of other rows`, corrected, merge("first")...)
+	mustFail(t, `"first" is taken`, corrected, append(merge("first"), "--dry-run")...)
+	if got := mustRun(t, file, merge("first")...); !strings.Contains(got, "already merged") {
 		t.Errorf("the report of the same file: %q", got)
 	}
-	mustRun(t, corrected, append(merge, "--merge-id", "again")...)
-	if got := mustRun(t, "", "-e", url, "export"); !strings.Contains(got, "post:1,views,1700,\npost:2,views,10,\n") {
+	mustRun(t, corrected, merge("again")...)
+	if got := mustRun(t, "", "-e", url, "export"); !strings.Contains(got, "post:1,views,1700,\npost:2,views,5,\n") {
 		t.Errorf("got %q", got)
 	}
 }

@@ -45,7 +45,7 @@ func TestImportRefusesToSetHeldCounters(t *testing.T) {
 		{"a total with contributions", "item:1,stock,,30\nitem:1,stock,ann,2\n", overwrite, true},
 		{"the value that the counter has", "item:1,stock,,1\n", nil, true},
 		{"another counter of the group", "item:1,views,,9\n", overwrite, false},
-		{"a merge", "item:1,stock,,30\n", []string{"--merge"}, false},
+		{"a merge", "item:1,stock,,30\n", []string{"--merge", "--merge-id", "a", "--sums", "stock"}, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			url := servertest.Start(t).URL()

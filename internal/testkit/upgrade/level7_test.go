@@ -43,25 +43,49 @@ func changesOfLevel7(group string) []change {
 	}
 }
 
-// merge adds views, a like and further rows to a group, if the build can merge.
-func (c *cluster) merge(build, name string, further ...string) {
+// merge adds views and a like to a group, if the build can merge.
+func (c *cluster) merge(build, name string) {
 	c.t.Helper()
-	if !hasLevel7(c.t, build) {
-		return
+	if hasLevel7(c.t, build) {
+		c.tally(build, c.mergeArguments(build, name)...)
 	}
+}
+
+func (c *cluster) mergeArguments(build, name string) []string {
 	text := []byte("group,key,user,value\n")
-	for _, row := range append([]string{"likes,,1", "likes,ann,1", "views,,10"}, further...) {
+	for _, row := range []string{"likes,,1", "likes,ann,1", "views,,10"} {
 		text = fmt.Appendf(text, "merged-%s,%s\n", name, row)
 	}
 	file := filepath.Join(c.t.TempDir(), "merge.csv")
 	if err := os.WriteFile(file, text, 0o600); err != nil {
 		c.t.Fatal(err)
 	}
-	arguments := []string{"import", "--merge", "--merge-id", "undo", file}
+	arguments := []string{"import", "--merge", "--merge-id", "undo-" + name, file}
 	if strings.Contains(output(c.t, build, "import", "--help"), "--exclusive") { // from 0.14.0 on
 		arguments = append(arguments, "--exclusive", "likes")
 	}
-	c.tally(build, arguments...)
+	if hasOneMerge(c.t, build) {
+		arguments = append(arguments, "--sums", "views")
+	}
+	return arguments
+}
+
+// hasOneMerge reports whether a build is later than 0.24.0, so that a merge ID names one file.
+func hasOneMerge(t *testing.T, build string) bool {
+	return strings.Contains(output(t, build, "import", "--help"), "--if-missing")
+}
+
+// repeatMerge lets the checkout repeat a merge of a release. It must refuse a merge of 0.24.0 or earlier.
+func (c *cluster) repeatMerge(release string, arguments ...string) {
+	c.t.Helper()
+	if hasOneMerge(c.t, release) {
+		c.tally(*checkout, arguments...)
+		return
+	}
+	text, err := exec.Command(*checkout, append(arguments, "--endpoints", c.nodes[0].HTTPAddr, "--timeout", callTimeout.String())...).CombinedOutput()
+	if err == nil || !strings.Contains(string(text), "0.24.0 or earlier has merged") {
+		c.t.Errorf("tally %q: got %v and %s", arguments, err, text)
+	}
 }
 
 // wantMerged checks that the checkout recognizes the rows that a release has merged.
@@ -72,14 +96,13 @@ func (c *cluster) wantMerged(release string, names ...string) {
 	}
 	for _, name := range names {
 		group := "merged-" + name
-		// Only the ID of its row now keeps the like from returning.
+		// Only the merge's IDs now keep the like from returning.
 		c.send(c.client, change{
 			key:        c.client.NewIdempotencyKey(),
 			operations: []counter.Operation{client.OpWithdraw(group, "ann", "likes")},
 		})
-		// The new row changes the ID of the whole batch, so the IDs of the rows decide.
-		c.merge(*checkout, name, "visits,,3")
-		want := []counter.Counter{{Key: "likes"}, {Key: "views", Value: 10}, {Key: "visits", Value: 3}}
+		c.repeatMerge(release, c.mergeArguments(*checkout, name)...)
+		want := []counter.Counter{{Key: "likes"}, {Key: "views", Value: 10}}
 		if got, err := c.client.Get(c.t.Context(), group); err != nil || !slices.Equal(got.Counters, want) {
 			c.t.Errorf("after a repeated merge, %s has %v, %v; want %v", group, got.Counters, err, want)
 		}

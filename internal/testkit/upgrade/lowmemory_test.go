@@ -10,11 +10,11 @@ import (
 	"testing"
 )
 
-// givers fill several batches. --low-memory stores only an ID for each batch, so later builds must
-// divide a file in the same way.
+// givers fill several batches. --low-memory stores only an ID for each batch, so the checkout must
+// know how the release has divided the file.
 const givers = 120
 
-// hasLowMemory reports whether a build is 0.14.0 or later.
+// hasLowMemory reports whether a build is one of 0.14.0 to 0.24.0.
 func hasLowMemory(t *testing.T, build string) bool {
 	return strings.Contains(output(t, build, "import", "--help"), "--low-memory")
 }
@@ -22,9 +22,12 @@ func hasLowMemory(t *testing.T, build string) bool {
 // mergeLowMemory adds views and gifts to a group, if the build has --low-memory.
 func (c *cluster) mergeLowMemory(build, name string) {
 	c.t.Helper()
-	if !hasLowMemory(c.t, build) {
-		return
+	if hasLowMemory(c.t, build) {
+		c.tally(build, append(c.leanArguments(name), "--low-memory")...)
 	}
+}
+
+func (c *cluster) leanArguments(name string) []string {
 	text := fmt.Appendf(nil, "group,key,user,value\nlean-%s,views,,10\n", name)
 	for giver := range givers {
 		text = fmt.Appendf(text, "lean-%s,gifts,user%d,1\n", name, giver)
@@ -33,7 +36,7 @@ func (c *cluster) mergeLowMemory(build, name string) {
 	if err := os.WriteFile(file, text, 0o600); err != nil {
 		c.t.Fatal(err)
 	}
-	c.tally(build, "import", "--merge", "--low-memory", "--sums", "gifts", file)
+	return []string{"import", "--merge", "--merge-id", "lean-" + name, "--sums", "gifts,views", file}
 }
 
 // wantMergedLowMemory checks that the checkout recognizes the batches that a release has merged.
@@ -43,7 +46,7 @@ func (c *cluster) wantMergedLowMemory(release string, names ...string) {
 		return
 	}
 	for _, name := range names {
-		c.mergeLowMemory(*checkout, name)
+		c.repeatMerge(release, c.leanArguments(name)...)
 		got, err := c.client.Get(c.t.Context(), "lean-"+name)
 		if err != nil || got.Value("views") != 10 || got.Value("gifts") != givers {
 			c.t.Errorf("after a repeated merge, lean-%s has %v, %v; want 10 views and %d gifts", name, got.Counters, err, givers)

@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"tally/counter"
 	"tally/internal/encoding/hint"
@@ -31,8 +29,9 @@ var (
 	}
 )
 
-// parseValue parses a whole number in any notation that has only one meaning.
-func parseValue(cell string) (int64, error) {
+// parseValue parses a whole number in any notation that has only one meaning. thousands is
+// Options.Thousands.
+func parseValue(cell string, thousands bool) (int64, error) {
 	text := strings.TrimPrefix(strings.TrimSpace(cell), textMark)
 	if value, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return value, nil
@@ -43,8 +42,10 @@ func parseValue(cell string) (int64, error) {
 		return 0, errors.New("the value is empty; write 0, or remove the row")
 	case withExponent.MatchString(text):
 		return wrong("has an exponent, so digits may be lost; write all digits, and in a spreadsheet format the column as text")
+	case ambiguousNumber.MatchString(text) && thousands:
+		text = strings.Map(keepDigit, text)
 	case ambiguousNumber.MatchString(text):
-		return wrong("is ambiguous: the separator can mark thousands or a fraction; write only digits")
+		return wrong("is ambiguous: the separator can mark thousands or a fraction; if it marks thousands, pass --thousands")
 	}
 	for _, format := range formattedNumbers {
 		parts := format.FindStringSubmatch(text)
@@ -107,76 +108,4 @@ func parseExpiry(cell string) (counter.Expiry, error) {
 		cause = "is out of range: " + refusal.Detail
 	}
 	return expiry, fmt.Errorf("the expiry %s %s", hint.Shorten(cell), cause)
-}
-
-// A spreadsheet runs =1+1, makes 7 of 007, and a date of MARCH1. In CSV, such a name has an
-// apostrophe before it. A name that ends with a space also has one after it, because spaces around
-// cells are ignored. Exported files depend on these rules, so they must not change.
-const textMark = "'"
-
-var wordWithMeaning = regexp.MustCompile(`(?i)^(true$|false$|(jan(uary)?|feb(ruary)?|mar(ch)?|apr(il)?|may|june?|july?|` +
-	`aug(ust)?|sep(t|tember)?|oct(ober)?|nov(ember)?|dec(ember)?)[ ,./-]*\d)`)
-
-// needsMark reports whether a name gets an apostrophe. Those at its beginning do not count, so 'x
-// stays as it is, and '007 gets a second one.
-func needsMark(name string) bool {
-	name = strings.TrimLeft(name, textMark)
-	first, _ := utf8.DecodeRuneInString(name)
-	return name != "" && (!unicode.IsLetter(first) || endsWithSpace(name) || wordWithMeaning.MatchString(name))
-}
-
-// endsWithSpace ignores apostrophes at the end.
-func endsWithSpace(name string) bool {
-	last, _ := utf8.DecodeLastRuneInString(strings.TrimRight(name, textMark))
-	return unicode.IsSpace(last)
-}
-
-// Where the comma is the decimal mark, a spreadsheet splits rows at semicolons, even in a quoted name.
-// So a formula after a semicolon gets an apostrophe, too.
-var (
-	innerFormula       = regexp.MustCompile(`;(['"\p{Zs}]*[=+@-])`)
-	markedInnerFormula = regexp.MustCompile(`;'(['"\p{Zs}]*[=+@-])`)
-)
-
-// markCell returns the cell for a name.
-func markCell(name string) string {
-	if strings.Contains(name, ";") {
-		name = innerFormula.ReplaceAllString(name, ";'$1")
-	}
-	return markName(name)
-}
-
-// unmarkCell is the inverse of markCell.
-func unmarkCell(cell string) string {
-	name := unmarkName(cell)
-	if strings.Contains(name, ";'") {
-		name = markedInnerFormula.ReplaceAllString(name, ";$1")
-	}
-	return name
-}
-
-// markName adds the apostrophes at the ends of a name.
-func markName(name string) string {
-	switch {
-	case endsWithSpace(name):
-		return textMark + name + textMark
-	case needsMark(name):
-		return textMark + name
-	}
-	return name
-}
-
-// unmarkName is the inverse of markName. A cell that markName does not return is a name as it is.
-func unmarkName(cell string) string {
-	name, marked := strings.CutPrefix(cell, textMark)
-	if !marked {
-		return cell
-	}
-	if endsWithSpace(name) {
-		name = strings.TrimSuffix(name, textMark)
-	}
-	if markName(name) != cell {
-		return cell
-	}
-	return name
 }

@@ -1,6 +1,7 @@
 package bulk
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -26,26 +27,31 @@ const (
 	userColumn
 )
 
+// DefaultUserColumn is the name of the column with the users, unless the options name another.
+const DefaultUserColumn = "user"
+
 // fixedColumns are the columns of a file without a Layout, which has a row for each counter.
 var fixedColumns = []column{
 	groupColumn:   {name: "group", hasNames: true},
 	keyColumn:     {name: "key", hasNames: true},
 	valueColumn:   {name: "value", hasCounts: true},
 	expiresColumn: {name: "expires", optional: true},
-	userColumn:    {name: "user", hasNames: true, optional: true},
+	userColumn:    {name: DefaultUserColumn, hasNames: true, optional: true},
 }
 
-// columns returns the columns to read.
-func (o Options) columns() []column {
+// prepare sets the columns to read.
+func (o *Options) prepare() {
 	if o.Layout != nil {
-		return o.Layout.columns
+		o.columns = o.Layout.columns
+		return
 	}
-	return fixedColumns
+	o.columns = slices.Clone(fixedColumns)
+	o.columns[userColumn].name = cmp.Or(plainSpaces(o.UserColumn), DefaultUserColumn)
 }
 
 // columnOf returns the index in columns for a name in the file, or -1.
-func (o Options) columnOf(name string) int {
-	at := indexOfColumn(o.columns(), name)
+func (o *Options) columnOf(name string) int {
+	at := indexOfColumn(o.columns, name)
 	if o.Layout == nil && o.Users == IgnoreUsers && at == userColumn {
 		return -1
 	}
@@ -67,35 +73,40 @@ func plainSpaces(name string) string {
 
 // record is the text of one row of a file. Its slices have the indexes of Options.columns.
 type record struct {
-	line  int
+	position
 	cells []string
 	has   []bool // the file has the column, or the line has the field
+	// labels has all cells of the row, if the options need them.
+	labels []Label
 }
 
-func (o Options) newRecord() *record {
-	return &record{cells: make([]string, len(o.columns())), has: make([]bool, len(o.columns()))}
+func (o *Options) newRecord() *record {
+	return &record{cells: make([]string, len(o.columns)), has: make([]bool, len(o.columns))}
 }
+
+// needsLabels reports whether records need the cells of the other columns too.
+func (o *Options) needsLabels() bool { return o.AddUp || len(o.Skip) > 0 }
 
 // reset empties the record for another line.
-func (r *record) reset(line int) {
-	r.line = line
+func (r *record) reset(at position) {
+	r.position, r.labels = at, r.labels[:0]
 	clear(r.cells)
 	clear(r.has)
 }
 
-// columnsShownMax limits the columns of a file in a message.
-const columnsShownMax = 100
+// namesShownMax limits the columns or keys of a file in a message.
+const namesShownMax = 100
 
-// listColumns returns the names for a message.
-func listColumns(names []string) string {
+// listNames returns the names for a message.
+func listNames(names []string) string {
 	var shown []string
 	for _, name := range names {
 		if name = plainSpaces(name); name != "" {
 			shown = append(shown, hint.Shorten(name))
 		}
 	}
-	if len(shown) > columnsShownMax {
-		shown = append(shown[:columnsShownMax], "and others")
+	if len(shown) > namesShownMax {
+		shown = append(shown[:namesShownMax], "and others")
 	}
 	return strings.Join(shown, ", ")
 }
@@ -110,8 +121,8 @@ var (
 func (t *Table) noteIgnored(what, name string) {
 	advice := ""
 	switch meaning := indexOfColumn(fixedColumns, name); {
-	case t.options.Layout == nil && likeUser.MatchString(name) && t.options.Users != IgnoreUsers:
-		advice = `; only "user" says whose contribution a row is`
+	case t.options.Layout == nil && likeUser.MatchString(name) && t.options.Users == DetectUsers:
+		advice = "; if it says whose contribution a row is, name it in --user-column"
 	case t.options.Layout == nil:
 	case meaning == expiresColumn:
 		advice = "; an import with --counter sets no expiry times"
@@ -123,7 +134,7 @@ func (t *Table) noteIgnored(what, name string) {
 
 // checkIgnored returns an error if an unknown column or field seems to be meant as expires or user. If it
 // were ignored, the counters would stay for ever, or count a user's like twice.
-func (o Options) checkIgnored(name string) error {
+func (o *Options) checkIgnored(name string) error {
 	if o.Layout != nil && o.Users == DetectUsers && indexOfColumn(fixedColumns, name) == userColumn {
 		return fmt.Errorf("%s may say whose counts a row has; pass --contributions to import them as these users' contributions, or --contributions=false to ignore it", hint.Shorten(name))
 	}

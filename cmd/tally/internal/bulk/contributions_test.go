@@ -13,7 +13,7 @@ const usersHeader = "group,key,user,value,expires\n"
 func TestRowsOfContributions(t *testing.T) {
 	const past = "2020-01-01T00:00:00Z"
 	for _, test := range []struct{ text, want, note string }{
-		{"g,k,bob,1\nf,k,cy,1\ng,k,ann,1\ng,k,bob,1", "f|k\tcy|1|none\ng|k\tbob|1|none\ng|k\tann|1|none", "repeat a user's like: 1"},
+		{"g,k,bob,1\nf,k,cy,1\ng,k,ann,1", "f|k\tcy|1|none\ng|k\tbob|1|none\ng|k\tann|1|none", ""},
 		{"g,k,ann,2\ng,k,,2", "g|k\tann|2|none\ng|k|2|none", ""},
 		{"g,k,,9\ng,k,ann,2", "g|k|9|none\ng|k\tann|2|none", "another value than the sum"},
 		{"g,k,ann,0", "g|k\tann|0|none", "contributions of 0: 1"},
@@ -71,6 +71,8 @@ func TestRowWithoutAUserMustBeATotal(t *testing.T) {
 func TestRepeatedRows(t *testing.T) {
 	const header, refused, most = "group,key,user,value\n", "is also in line 2; pass --add-up", "9223372036854775807"
 	addUp := Options{AddUp: true}
+	sums, choice := Options{AddUp: true, Keys: Keys{Sums: []string{"k"}}}, Options{AddUp: true, Keys: Keys{Exclusive: [][]string{{"k", "l"}}}}
+	const undecided = "name the key in --sums to sum such rows, or in --exclusive to count them once"
 	for _, test := range []struct {
 		text    string
 		options Options
@@ -86,13 +88,16 @@ func TestRepeatedRows(t *testing.T) {
 		{header + "g,k,ann,1\ng,k,bob,1", Options{Users: IgnoreUsers, AddUp: true}, "g|k|2|"},
 		{"\n" + strings.Repeat(`{"group":"g","key":"k","value":1}`+"\n", 2), Options{}, refused},
 
-		{header + "g,k,ann,1\ng,k,ann,1", Options{}, "g|k\tann|1|"},
-		{header + "g,k,ann,1\ng,k,ann,1\ng,l,,2\ng,l,,2", addUp, "g|k\tann|1|\ng|l|4|"},
-		{header + "g,k,ann,1\ng,k,ann,0", addUp, "is 0 here, but 1 in line 2"},
-		{header + "g,k,ann,1\ng,k,ann,1", Options{Sums: []string{"k"}}, refused},
-		{header + "g,k,ann,1\ng,k,ann,1", Options{Sums: []string{"k"}, AddUp: true}, "g|k\tann|2|"},
-		{header + "g,k,ann,1\ng,k,ann,1\nh,k,bob,5", Options{}, refused},
-		{header + "g,k,ann,1\ng,k,ann,1\nh,k,bob,5", addUp, "g|k\tann|2|\nh|k\tbob|5|"},
+		{header + "g,k,ann,1\ng,k,ann,1", Options{}, undecided},
+		{header + "g,k,ann,1\ng,k,ann,1", addUp, undecided},
+		{header + "g,k,ann,1\ng,k,ann,1\nh,k,bob,5", addUp, undecided},
+		{header + "g,k,ann,1\ng,k,ann,1\ng,l,,2\ng,l,,2", choice, "g|k\tann|1|\ng|l|4|"},
+		{header + "g,k,ann,1\ng,k,ann,0", choice, "is 0 here, but 1 in line 2"},
+		{header + "g,k,ann,1\ng,l,ann,1", choice, `is a second choice beside "k" in line 2`},
+		{header + "g,k,ann,1\nh,l,ann,1", choice, "g|k\tann|1|\nh|l\tann|1|"},
+		{header + "g,k,ann,1\ng,k,ann,1", Options{Keys: sums.Keys}, refused},
+		{header + "g,k,ann,1\ng,k,ann,1", sums, "g|k\tann|2|"},
+		{header + "g,k,ann,1\ng,k,ann,1", Options{AddUp: true, Keys: Keys{Sums: []string{OtherKeys}}}, "g|k\tann|2|"},
 		{header + "g,k,ann,50\ng,k,ann,50", Options{}, refused},
 		{header + "g,k,ann,-1\ng,k,ann,-1", Options{}, refused},
 
@@ -100,7 +105,7 @@ func TestRepeatedRows(t *testing.T) {
 		{header + "g,k,,50\ng,k,,30\ng,k,ann,10", Options{AddUp: true, Totals: true}, "g|k|80|\ng|k\tann|10|"},
 		{usersHeader + "g,k,,1,1h\ng,k,,1,2h", addUp, "has another expiry in line 2"},
 		{header + "g,k,," + most + "\ng,k,,1", addUp, "does not fit"},
-		{header + "g,k,ann,-" + most + "\ng,k,ann,-1", addUp, "does not fit"},
+		{header + "g,k,ann,-" + most + "\ng,k,ann,-1", sums, "does not fit"},
 	} {
 		table, err := Parse([]byte(test.text), now, test.options)
 		if err == nil && describe(table.rows) != test.want || err != nil && !strings.Contains(err.Error(), test.want) {
@@ -120,7 +125,7 @@ func TestMeaningOfTheColumnUser(t *testing.T) {
 		{usersHeader + "g,k,ann,1", IgnoreUsers, `g|k|1|none[the column "user" is ignored]`},
 		{usersHeader + "g,k,,1", DetectUsers, "g|k|1|none[]"},
 		{usersHeader + "g,k,ann,1\ng,k,bob,1", DetectUsers, "g|k\tann|1|none\ng|k\tbob|1|none[]"},
-		{"group,key,user_id,value\ng,k,ann,1", DetectUsers, `g|k|1|[the column "user_id" is ignored; only "user"`},
+		{"group,key,user_id,value\ng,k,ann,1", DetectUsers, `g|k|1|[the column "user_id" is ignored; if it says whose`},
 		{"group,key,user_id,value\ng,k,ann,1", RequireUsers, `line 1: the column "user" is missing`},
 		{`{"group":"g","key":"k","value":1,"user":42}`, DetectUsers, "g|k\t42|1|[]"},
 		{`{"group":"g","key":"k","value":1,"user":{}}`, DetectUsers, `line 1: the field "user" must be`},

@@ -16,33 +16,39 @@ func (t *Table) parseCSV(text string) error {
 	if err != nil {
 		return err
 	}
-	for r := t.options.newRecord(); in.rest != ""; {
+	for r := t.options.newRecord(); in.rest != "" && len(t.rows) <= RowsMax; {
 		if h.exported && t.options.Names == Exact {
 			return errors.New("it is from tally export, which has put apostrophes before some names; leave out --names exact, so that they are removed")
 		}
-		r.reset(in.line)
+		r.reset(position{Line: in.line})
 		row := in.rest
 		cells, err := in.next(h.separator)
+		for i := 0; err == nil && t.options.needsLabels() && i < min(len(in.cells), len(h.names)); i++ {
+			r.labels = append(r.labels, Label{h.names[i], in.cells[i]})
+		}
 		switch {
 		case err != nil:
-			t.problems.addf(&Row{Line: r.line}, "%v", err)
+			t.problems.addf(&Row{position: r.position}, "%v", err)
 		case len(cells) == 0:
 		case slices.EqualFunc(cells, h.names, isSameHeading): // the header of a file that was appended
 			h.exported = isExportHeader(row)
-		case len(cells) > len(h.names), t.mayBeShifted(h, in.cells):
-			t.problems.addf(&Row{Line: r.line}, "the row has %d cells, but the header has %d; put text with %q in quotes, and write numbers without it",
+		case t.skips(r):
+		case h.separator == ',' && len(cells) <= h.width && t.spillsOver(h, cells):
+			t.problems.addf(&Row{position: r.position}, "the last count and the cell after it may be one number with a comma; put such a number in quotes, or give the last column a heading")
+		case len(cells) > h.width, t.mayBeShifted(h, in.cells):
+			t.problems.addf(&Row{position: r.position}, "the row has %d cells, but the header has %d; put text with %q in quotes, and write numbers without it",
 				len(in.cells), h.width, h.separator)
 		case len(cells) == 1 && h.separator == '|' && strings.Contains(cells[0], "-+-") && strings.Trim(cells[0], "-+") == "":
 			return errors.New("it is a table with padded columns, not CSV; run psql with --csv")
 		case len(cells) == 1 && len(in.cells) == 1:
-			t.problems.addf(&Row{Line: r.line}, "the row has only one cell; separate cells with %q, as in the header, or remove the line if it is a comment", h.separator)
+			t.problems.addf(&Row{position: r.position}, "the row has only one cell; separate cells with %q, as in the header, or remove the line if it is a comment", h.separator)
 		case t.options.Layout != nil && len(in.cells) < len(h.names): // a missing cell would shift counts into other columns
-			t.problems.addf(&Row{Line: r.line}, "the row has %d cells, but the header has %d; write a %q for each empty cell, or open the file in a spreadsheet and save it again",
+			t.problems.addf(&Row{position: r.position}, "the row has %d cells, but the header has %d; write a %q for each empty cell, or open the file in a spreadsheet and save it again",
 				len(in.cells), len(h.names), h.separator)
 		default:
 			h.fill(r, in.cells)
 			if err := t.readNames(r, h, in.trimmed); err != nil {
-				t.problems.addf(&Row{Line: r.line}, "%v", err)
+				t.problems.addf(&Row{position: r.position}, "%v", err)
 			} else {
 				t.add(r)
 			}
@@ -61,9 +67,9 @@ func (t *Table) readNames(r *record, h *header, trimmed []bool) (err error) {
 	if h.exported {
 		names = Exported
 	}
-	for i, c := range t.options.columns() {
+	for i, c := range t.options.columns {
 		if at := h.at[i]; c.hasNames && at >= 0 && at < len(trimmed) && err == nil {
-			r.cells[i], err = t.readName(r.cells[i], names, trimmed[at], r.line)
+			r.cells[i], err = t.readName(r.cells[i], names, trimmed[at], r.position)
 		}
 	}
 	return err
@@ -81,6 +87,17 @@ func (t *Table) mayBeShifted(h *header, cells []string) bool {
 	}
 	at := h.at[valueColumn]
 	return h.separator == ',' && ambiguousNumber.MatchString(cells[at]+","+cells[at+1])
+}
+
+// spillsOver reports whether a row has text in a column without a heading, which may be the end of the
+// count before it.
+func (t *Table) spillsOver(h *header, cells []string) bool {
+	last := len(h.names) - 1
+	if len(cells) <= len(h.names) {
+		return false
+	}
+	column := slices.Index(h.at, last)
+	return column >= 0 && t.options.columns[column].hasCounts && ambiguousNumber.MatchString(cells[last]+","+cells[last+1])
 }
 
 // csvReader splits text into rows. Unlike encoding/csv, it allows spaces around quotes, and keeps

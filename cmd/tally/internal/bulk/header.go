@@ -24,11 +24,11 @@ type header struct {
 }
 
 // readHeader takes the next row for a header.
-func (o Options) readHeader(in *csvReader, separator byte) *header {
+func (o *Options) readHeader(in *csvReader, separator byte) *header {
 	h := &header{line: in.line, separator: separator, exported: isExportHeader(in.rest)}
 	cells, _ := in.next(separator)
 	h.names, h.width = slices.Clone(cells), len(in.cells)
-	for i, c := range o.columns() {
+	for i, c := range o.columns {
 		at := slices.IndexFunc(cells, func(cell string) bool { return o.columnOf(cell) == i })
 		if h.at = append(h.at, at); at < 0 && !c.optional {
 			h.missing = append(h.missing, c.name)
@@ -78,15 +78,18 @@ func (h *header) isCloserThan(earlier *header) bool {
 }
 
 // unknownHeader returns the error for a file without a header. h is the line that comes closest.
-func (o Options) unknownHeader(h *header) error {
-	cause, advice := "no line at its beginning names the columns "+listColumns(h.missing), "add a header such as: group,key,value"
+func (o *Options) unknownHeader(h *header) error {
+	cause, advice := "no line at its beginning names the columns "+listNames(h.missing), "add a header such as: group,key,value"
 	if len(h.missing) == 1 {
 		cause, advice = fmt.Sprintf("the column %s is missing", hint.Shorten(h.missing[0])), "add the column, or give its name to the column that has it"
 	}
 	if h.missing[0] == fixedColumns[valueColumn].name {
 		advice += "; for a like, the value is 1"
 	}
-	if found := listColumns(h.names); found != "" {
+	if slices.Contains(h.missing, DefaultUserColumn) {
+		cause += "; --user-column names another column with the users"
+	}
+	if found := listNames(h.names); found != "" {
 		cause += fmt.Sprintf("; line %d has the columns %s", h.line, found)
 	}
 	if o.Layout != nil {
@@ -99,7 +102,7 @@ func (o Options) unknownHeader(h *header) error {
 func (t *Table) checkHeader(h *header) error {
 	fixed := t.options.Layout == nil
 	if fixed && h.at[userColumn] < 0 && t.options.Users == RequireUsers {
-		return errors.New(`the column "user" is missing; give that name to the column with the users`)
+		return fmt.Errorf("the column %s is missing; name the column with the users in --user-column", hint.Shorten(t.options.columns[userColumn].name))
 	}
 	if h.separator != '\t' && t.options.Names == MySQL {
 		return errors.New("the column names have no tabs between them, unlike those of mysql --batch; use --names exact")
@@ -124,17 +127,17 @@ func (t *Table) checkHeader(h *header) error {
 func (t *Table) checkTitle(h *header, title string) {
 	r := t.options.newRecord()
 	for in := (&csvReader{rest: title, line: 1, names: t.options.Names}); in.rest != ""; {
-		r.reset(in.line)
+		r.reset(position{Line: in.line})
 		cells, _ := in.next(h.separator)
 		h.fill(r, cells)
 		named, counted := true, false
-		for i, c := range t.options.columns() {
-			_, err := parseValue(r.cells[i])
+		for i, c := range t.options.columns {
+			_, err := parseValue(r.cells[i], true)
 			named = named && (!c.hasNames || c.optional || r.cells[i] != "")
 			counted = counted || c.hasCounts && err == nil
 		}
 		if named && counted {
-			t.problems.addf(&Row{Line: r.line}, "the row is above the header, but looks like a counter; move it below the header, or remove it")
+			t.problems.addf(&Row{position: r.position}, "the row is above the header, but looks like a counter; move it below the header, or remove it")
 		}
 	}
 }

@@ -86,20 +86,26 @@ func tableOf(facts []fact, columns bool) [][]string {
 	return table
 }
 
-// save writes a table as CSV, or as JSON Lines if separator is 0.
+// save writes a table as CSV, or as JSON if separator is 0.
 func save(t *rapid.T, table [][]string, separator rune) string {
 	var out strings.Builder
 	if separator == 0 {
+		var objects []string
 		for _, row := range table[1:] {
 			object := map[string]string{}
 			for i, cell := range row {
 				object[table[0][i]] = cell
 			}
-			if err := json.NewEncoder(&out).Encode(object); err != nil {
+			text, err := json.Marshal(object)
+			if err != nil {
 				t.Fatal(err)
 			}
+			objects = append(objects, string(text))
 		}
-		return out.String()
+		if rapid.Bool().Draw(t, "array") {
+			return "[" + strings.Join(objects, ",") + "]"
+		}
+		return strings.Join(objects, "\n")
 	}
 	out.WriteString(rapid.SampledFrom([]string{"", "# Items, by name\n\n"}).Draw(t, "title"))
 	w := csv.NewWriter(&out)
@@ -129,7 +135,7 @@ func TestImportNeverDropsDoublesOrRenamesARow(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		users, columns := rapid.Bool().Draw(rt, "users"), rapid.Bool().Draw(rt, "columns")
 		facts, prefix := drawFacts(rt, users), ""
-		options := Options{AddUp: rapid.Bool().Draw(rt, "addUp"), Names: rapid.SampledFrom([]Names{Spreadsheet, Exact}).Draw(rt, "names"), Sums: []string{"gifts"}}
+		options := Options{AddUp: rapid.Bool().Draw(rt, "addUp"), Names: rapid.SampledFrom([]Names{Spreadsheet, Exact}).Draw(rt, "names"), Keys: Keys{Sums: []string{"gifts"}, Exclusive: [][]string{{likeKey}}}}
 		if columns {
 			options.Layout, prefix = layoutOf(t, users, "item:{item name}", "gifts=Gifts", "likes=Likes"), "item:"
 			options.Users = map[bool]Users{true: RequireUsers, false: IgnoreUsers}[users]
@@ -149,7 +155,7 @@ func TestImportNeverDropsDoublesOrRenamesARow(t *testing.T) {
 			return
 		}
 		cluster := newMachineCluster(fsm.HighestLevel)
-		merge := Merge{Table: table, Cluster: &rehearsal{machine: cluster.machine}, Keys: MergeKeys{Sums: options.Sums, Exclusive: [][]string{{likeKey}}}}
+		merge := Merge{Table: table, Cluster: cluster, Keys: options.Keys}
 		merging := rapid.Bool().Draw(rt, "merge")
 		for range 2 { // the second run must change nothing
 			if merging {

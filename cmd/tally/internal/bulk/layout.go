@@ -15,8 +15,7 @@ type Layout struct {
 	columns  []column
 	group    template
 	counters []counterColumn
-	user     int    // the index in columns, or -1 if the rows are no contributions
-	text     string // tells this layout from others
+	user     int // the index in columns, or -1 if the rows are no contributions
 }
 
 // counterColumn is a column with counts, and the key of its counters.
@@ -34,18 +33,18 @@ type template struct {
 // layoutExample is the form of the flags that ParseLayout reads, for messages.
 const layoutExample = `--group 'page:{Page path}' --counter views=Views --counter likes=Likes`
 
-// ParseLayout reads a group such as page:{Page path}, and counters such as views=Views. If users is
-// set, the counts are the contributions of the users in the column "user".
-func ParseLayout(group string, counters []string, users bool) (_ *Layout, err error) {
+// ParseLayout reads a group such as page:{Page path}, and counters such as views=Views. Unless users is
+// empty, it names a column, and the counts are the contributions of the users in it.
+func ParseLayout(group string, counters []string, users string) (_ *Layout, err error) {
 	if group == "" || len(counters) == 0 {
 		return nil, errors.New("--group and --counter need each other, as in " + layoutExample)
 	}
-	l := &Layout{user: -1, text: fmt.Sprintf("%q %q %t", group, slices.Sorted(slices.Values(counters)), users)}
+	l := &Layout{user: -1}
 	if l.group, err = l.parseTemplate(group); err != nil {
 		return nil, fmt.Errorf("--group %s: %w", hint.Shorten(group), err)
 	}
-	if users {
-		l.user = l.use(column{name: fixedColumns[userColumn].name, hasNames: true})
+	if users != "" {
+		l.user = l.use(column{name: users, hasNames: true})
 	}
 	for _, text := range counters {
 		if err := l.addCounter(text); err != nil {
@@ -68,7 +67,7 @@ func (l *Layout) addCounter(text string) error {
 		return err
 	}
 	if len(l.group.columns)+len(key.columns) == 0 && l.user < 0 {
-		return errors.New("every row would set the same counter; put the column that tells the rows apart into braces, as in --group 'page:{Page path}'")
+		return errors.New("every row would set the same counter; put the column that tells the rows apart into braces, as in --group 'page:{Page path}', or name it in --user-column")
 	}
 	name := parts[2]
 	if strings.HasPrefix(name, "{") && strings.HasSuffix(name, "}") {
@@ -123,8 +122,8 @@ func (l *Layout) fill(t template, cells []string) (string, error) {
 	name := t.texts[0]
 	for i, column := range t.columns {
 		if strings.TrimSpace(cells[column]) == "" {
-			return "", fmt.Errorf("the row has counts, but its column %s is empty; fill it in, or remove the row if it is a total",
-				hint.Shorten(l.columns[column].name))
+			return "", fmt.Errorf("the row has counts, but its column %s is empty; fill it in, or pass %s if it is a total",
+				hint.Shorten(l.columns[column].name), Label{Column: l.columns[column].name}.flag())
 		}
 		name += cells[column] + t.texts[i+1]
 	}
@@ -138,7 +137,7 @@ func (t *Table) addCounts(l *Layout, r *record) {
 		if strings.TrimSpace(cell) == "" || t.options.Names == MySQL && cell == "NULL" {
 			continue
 		}
-		row := Row{Line: r.line}
+		row := Row{position: r.position}
 		var err error
 		if row.Group, err = l.fill(l.group, r.cells); err == nil {
 			row.Key, err = l.fill(c.key, r.cells)
@@ -153,17 +152,11 @@ func (t *Table) addCounts(l *Layout, r *record) {
 			t.problems.addf(&row, "%v", err)
 			return // the other counts would repeat the message
 		}
-		if err := row.readValue(cell); err != nil {
+		if err := t.readValue(&row, cell); err != nil {
 			t.problems.addf(&row, "in the column %s, %v", hint.Shorten(l.columns[c.column].name), err)
 			continue
 		}
 		t.rows = append(t.rows, row)
-	}
-	for i, c := range l.columns {
-		if c.hasNames && likeTotal.MatchString(r.cells[i]) {
-			t.remark("rows that look like totals", "they are imported like other rows, so remove them if they should have no counters", r.cells[i], r.line)
-		}
+		t.addToSum(c, r, &row)
 	}
 }
-
-var likeTotal = regexp.MustCompile(`(?i)^(grand )?totals?:?$`)

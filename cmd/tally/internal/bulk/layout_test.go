@@ -8,7 +8,7 @@ import (
 
 func layoutOf(t testing.TB, users bool, group string, counters ...string) *Layout {
 	t.Helper()
-	layout, err := ParseLayout(group, counters, users)
+	layout, err := ParseLayout(group, counters, map[bool]string{true: DefaultUserColumn}[users])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,6 +30,8 @@ func TestTablesAsPeopleSaveThem(t *testing.T) {
 		{name: "rows without counts", text: plain + ",,,9\n/new,,,\n"},
 		{name: "two files in one", text: strings.Replace(plain, "/café", "Page path,Views,Likes,Views per user\n/café", 1)},
 		{name: "columns that have a meaning elsewhere", text: "Page path,Views,Likes,Expiry date,value,key\n/,1200,3,soon,x,ann\n/café,139,,,,\n"},
+		{name: "a last column without a heading", text: "Page path;Views;Likes;\n/;1200;3;\n/café;139;;count again\n"},
+		{name: "a JSON array", text: "[\n  {\n    \"Page path\": \"/\",\n    \"views\": 1200, \"likes\": 3\n  },\n  {\"page path\": \"/café\", \"views\": 139, \"x\": {}}\n]\n"},
 		{name: "mysql", text: "Page path\tViews\tLikes\n/\t1200\t3\n/café\t139\tNULL\n", names: MySQL},
 		{name: "JSON Lines", text: `{"Page path":"/","views":1200,"likes":"3","x":[]}` + "\n" + `{"page path":"/café","views":139}`},
 	} {
@@ -62,6 +64,27 @@ func TestTemplates(t *testing.T) {
 	}
 }
 
+func TestColumnWithTheUsers(t *testing.T) {
+	layout, err := ParseLayout("game", []string{"score=Points"}, "player")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for text, options := range map[string]Options{
+		"Player,Points,user\nann,900,x":                             {Layout: layout, Users: RequireUsers},
+		`[{"Player":"ann","Points":900}]`:                           {Layout: layout, Users: RequireUsers},
+		"group,key,Player,value,user\ngame,score,ann,900,x":         {UserColumn: "player", Users: RequireUsers},
+		`{"group":"game","key":"score","Player":"ann","value":900}`: {UserColumn: "player", Users: RequireUsers},
+	} {
+		if table, err := Parse([]byte(text), now, options); err != nil || describe(table.rows) != "game|score\tann|900|" {
+			t.Errorf("%q: got %+v, %v", text, table, err)
+		}
+		options.Layout, options.UserColumn = map[bool]*Layout{true: layoutOf(t, true, "game", "score=Points")}[options.Layout != nil], ""
+		if _, err := Parse([]byte(strings.Replace(text, "user", "note", 1)), now, options); !strings.Contains(fmt.Sprint(err), "--user-column") {
+			t.Errorf("%q without the flag: got %v", text, err)
+		}
+	}
+}
+
 func TestWrongLayouts(t *testing.T) {
 	for want, flags := range map[string][]string{
 		"need each other":                      {"p:{a}"},
@@ -72,7 +95,7 @@ func TestWrongLayouts(t *testing.T) {
 		`--counter "k=B": it is there twice`:   {"p:{a}", "k=b", "k=B"},
 		"every row would set the same counter": {"Page path", "k=b"},
 	} {
-		if _, err := ParseLayout(flags[0], flags[1:], false); !strings.Contains(fmt.Sprint(err), want) {
+		if _, err := ParseLayout(flags[0], flags[1:], ""); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%q: got %v", flags, err)
 		}
 	}
@@ -89,6 +112,8 @@ func TestMistakesInTablesAreNamed(t *testing.T) {
 		header + ",221,3":               `line 2: the row has counts, but its column "Page" is empty`,
 		header + "/,1,n/a":              `line 2: in the column "Likes", the value "n/a" is not a whole number`,
 		header + "/,1,200,":             "line 2: the row has 4 cells, but the header has 3",
+		"Page,Views,Likes,\n/,5,1,200":  "line 2: the last count and the cell after it may be one number",
+		header + `/,"1,200",3`:          `line 2: in the column "Views", the value "1,200" is ambiguous: the separator can mark thousands or a fraction; if it marks thousands, pass --thousands`,
 		header + "/,1":                  "line 2: the row has 2 cells, but the header has 3",
 		header + "'90s,1,2":             `line 2: the apostrophe in "'90s"`,
 		header + "1.23457E+17,1,2":      "line 2: the name \"1.23457E+17\" is a long number",
@@ -100,7 +125,7 @@ func TestMistakesInTablesAreNamed(t *testing.T) {
 		}
 	}
 	var wide []string
-	for i := range columnsShownMax + 1 {
+	for i := range namesShownMax + 1 {
 		wide = append(wide, fmt.Sprint("c", i))
 	}
 	if _, err := Parse([]byte(strings.Join(wide, ",")), now, Options{Layout: layout}); !strings.Contains(fmt.Sprint(err), `"c99", and others`) {
@@ -111,10 +136,13 @@ func TestMistakesInTablesAreNamed(t *testing.T) {
 func TestNotesOnTables(t *testing.T) {
 	layout := layoutOf(t, false, "video:{Content}", "views=Views")
 	for text, want := range map[string]string{
-		"Content,Title,Views\na,A,3":    "[]",
-		"Content,Views\nTotal,3\na,3":   `rows that look like totals: 1, such as "Total" in line 2`,
-		"Content,Title,Views,\na,A,":    "[]",
-		"Content,Views,expires\na,3,1h": "sets no expiry times",
+		"Content,Title,Views\na,A,3":              "[]",
+		"Content,Views\nTotal,3\na,3":             "line 2 looks like the total of the other rows; it is imported like them, so pass --skip 'Content=Total'",
+		"Content,Views\na,50\nb,30\nc,21\n合計,100": "line 5 looks like the total of the other rows; it is imported like them, so pass --skip 'Content=合計'",
+		"Content,Views\na,50\nb,30\nc,40":         "[]",
+		"Content,Views\na,50\nb,50":               "[]",
+		"Content,Title,Views,\na,A,":              "[]",
+		"Content,Views,expires\na,3,1h":           "sets no expiry times",
 	} {
 		if table, err := Parse([]byte(text), now, Options{Layout: layout}); err != nil || !strings.Contains(fmt.Sprint(table.Notes), want) {
 			t.Errorf("%q: got %+v, %v", text, table, err)
@@ -122,23 +150,10 @@ func TestNotesOnTables(t *testing.T) {
 	}
 }
 
-// The hash is the default ID of a merge.
-func TestHashDependsOnTheLayout(t *testing.T) {
-	hash := func(counters ...string) string {
-		return Options{Layout: layoutOf(t, false, "{a}", counters...)}.hash("a,b,c\n")
-	}
-	if hash("k=b") == hash("k=c") || hash("k=b", "l=c") != hash("l=c", "k=b") {
-		t.Error("the hash must change with the columns, but not with the order of the flags")
-	}
-	if got, want := (Options{}).hash("a"), "d24ec4f1a98c6e5b"; got != want {
-		t.Errorf("without a layout, the hash is %s, but released versions have %s", got, want)
-	}
-}
-
 func FuzzParseLayout(f *testing.F) {
 	f.Add("{{p}}:{a b}", "k:{c=d}={e}")
 	f.Fuzz(func(t *testing.T, group, counter string) {
-		layout, err := ParseLayout(group, []string{counter}, false)
+		layout, err := ParseLayout(group, []string{counter}, "")
 		if err != nil {
 			return
 		}

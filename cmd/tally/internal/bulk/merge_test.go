@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -31,7 +33,7 @@ type poll struct {
 	*client.Client
 }
 
-const voters = 120
+const voters = 2*mergeRowsMax + 20
 
 // visit lets a visitor vote and another one increase yes. It returns the fate of the next request.
 func (p *poll) visit() int {
@@ -86,7 +88,7 @@ func wantValue(t *testing.T, calls *client.Client, group, key string, want int64
 }
 
 func TestMergeAgainstTheModel(t *testing.T) {
-	vote := MergeKeys{Exclusive: [][]string{{"yes", "no"}}}
+	vote := Keys{Exclusive: [][]string{{"yes", "no"}}}
 	calls := servertest.Start(t).Client()
 	for seed := range uint64(need.ByTier(1, 4)) {
 		p := &poll{t: t, group: fmt.Sprint("seed", seed), plain: 7, Client: calls,
@@ -102,19 +104,22 @@ func TestMergeAgainstTheModel(t *testing.T) {
 			if err == nil {
 				break
 			}
-			if incomplete, ok := errors.AsType[*Incomplete](err); !ok || !errors.Is(incomplete.Cause, counter.OutcomeUnknown) {
+			if incomplete, ok := errors.AsType[*Incomplete](err); ok {
+				err = incomplete.Cause
+			}
+			if !errors.Is(err, counter.OutcomeUnknown) {
 				t.Fatal(err)
 			}
 		}
 		p.compare()
 
-		// Withdrawn votes do not come back, even if a new row shifts all batches.
+		// Withdrawn votes do not come back.
 		for user := range p.touched {
 			p.change(counter.Operation{Kind: counter.Withdraw, Contributor: user, Keys: []string{"yes", "no"}})
 			delete(p.votes, user)
 		}
-		merged, err := Merge{Table: parse(t, file+p.group+",maybe,,5\n"), Cluster: calls, Keys: vote, ID: "a"}.Write(t.Context(), noProgress)
-		if want := (Merged{Added: 1, Repeated: voters + 1}); merged != want || err != nil {
+		merged, err := Merge{Table: parse(t, file), Cluster: calls, Keys: vote, ID: "a"}.Write(t.Context(), noProgress)
+		if want := (Merged{Repeated: voters + 1}); merged != want || err != nil {
 			t.Errorf("seed %d: got %+v, %v, want %+v", seed, merged, err, want)
 		}
 		p.compare()
@@ -123,7 +128,7 @@ func TestMergeAgainstTheModel(t *testing.T) {
 
 func TestMergeKeepsDeadlinesAndIsRememberedForAWeek(t *testing.T) {
 	node := servertest.Start(t)
-	merge := Merge{Table: parse(t, usersHeader+"g,views,,5\ng,today,,3,2h\ng,today,ann,1,1h"), Cluster: node.Client(), Keys: MergeKeys{Sums: []string{"today"}}, ID: "a"}
+	merge := Merge{Table: parse(t, usersHeader+"g,views,,5\ng,today,,3,2h\ng,today,ann,1,1h"), Cluster: node.Client(), Keys: sumAll, ID: "a"}
 	for _, step := range []struct {
 		after        time.Duration
 		views, today int64
@@ -159,7 +164,7 @@ func TestMergeChecksTheLevelAndChangesNothing(t *testing.T) {
 
 func TestMergeBesideNewerContributions(t *testing.T) {
 	calls := servertest.Start(t).Client()
-	keys := MergeKeys{Sums: []string{"gifts"}, Exclusive: [][]string{{"yes", "no"}, {"likes"}}}
+	keys := Keys{Sums: []string{"gifts"}, Exclusive: [][]string{{"yes", "no"}, {"likes"}}}
 	for group, test := range map[string]struct {
 		newer             string // a row without its group
 		likes, gifts, yes int64
@@ -175,12 +180,201 @@ func TestMergeBesideNewerContributions(t *testing.T) {
 		}
 		table := parse(t, usersHeader+fmt.Sprintf("%s,likes,ann,1\n%[1]s,gifts,ann,500\n%[1]s,yes,ann,1", group))
 		for range 2 {
-			if _, err := (Merge{Table: table, Cluster: calls, Keys: keys}).Write(t.Context(), noProgress); err != nil {
+			if _, err := (Merge{Table: table, Cluster: calls, Keys: keys, ID: group}).Write(t.Context(), noProgress); err != nil {
 				t.Fatal(err)
 			}
 			wantValue(t, calls, group, "likes", test.likes)
 			wantValue(t, calls, group, "gifts", test.gifts)
 			wantValue(t, calls, group, "yes", test.yes)
 		}
+	}
+}
+
+var sumAll = Keys{Sums: []string{OtherKeys}}
+
+// run merges a file as the command does.
+func run(t *testing.T, m Merge) (Merged, error) {
+	if err := m.Check(t.Context()); err != nil {
+		return Merged{}, err
+	}
+	return m.Write(t.Context(), noProgress)
+}
+
+// Every sequence of three merges: an ID belongs to its first file, which is added once.
+func TestMergeIDNamesOneFile(t *testing.T) {
+	type file struct {
+		rows  string
+		keys  Keys
+		views int64 // that it adds to g
+	}
+	files := []file{
+		{"g,views,,1", sumAll, 1},
+		{"g,views,,10", sumAll, 10},
+		{"g,views,,1\nh,views,,1", sumAll, 1},
+		{"h,views,,1", sumAll, 0},
+		{"g,views,,1", Keys{Exclusive: [][]string{{"views"}}, Sums: []string{"unused"}}, 1}, // the same effect as the first
+		{"g,views,,1", Keys{IfMissing: []string{"views"}}, 0},
+	}
+	effect := []int{0, 1, 2, 3, 0, 5}
+	moves := 2 * len(files)
+	for sequence := range moves * moves * moves {
+		cluster, owners, want := newMachineCluster(fsm.HighestLevel), map[int]int{}, int64(100)
+		if err := cluster.load(t.Context(), usersHeader+"g,views,,100"); err != nil {
+			t.Fatal(err)
+		}
+		for _, move := range []int{sequence % moves, sequence / moves % moves, sequence / moves / moves} {
+			id, f := move%2, move/2
+			_, err := Merge{Table: parse(t, usersHeader+files[f].rows), Cluster: cluster, Keys: files[f].keys, ID: fmt.Sprint(id)}.Write(t.Context(), noProgress)
+			if _, taken := owners[id]; !taken {
+				owners[id], want = effect[f], want+files[f].views
+			}
+			if got := valuesOf(cluster.machine)["g views"]; got != want || (owners[id] != effect[f]) != errors.Is(err, ErrOtherFile) {
+				t.Fatalf("sequence %d, file %d: got %d, %v; want %d", sequence, f, got, err, want)
+			}
+		}
+	}
+}
+
+func TestCheckOfAMergeTakesNoID(t *testing.T) {
+	calls := servertest.Start(t).Client()
+	first := Merge{Table: parse(t, usersHeader+"g,views,,1"), Cluster: calls, Keys: sumAll, ID: "a"}
+	second := first
+	second.Table = parse(t, usersHeader+"h,views,,2")
+	if err := first.Check(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := run(t, second); err != nil {
+		t.Fatal(err)
+	}
+	if err := first.Check(t.Context()); !errors.Is(err, ErrOtherFile) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestMergeSetsOnlyMissingCounters(t *testing.T) {
+	calls := servertest.Start(t).Client()
+	current, file, want := usersHeader, usersHeader, map[string]int64{}
+	for _, value := range []int64{-7, 0, 7} {
+		file, want[fmt.Sprint("missing", value)] = file+fmt.Sprintf("missing%d,k,,%[1]d\n", value), value
+		for _, has := range []int64{-9, -1, 0, 1, 9} {
+			group := fmt.Sprintf("g%d:%d", value, has)
+			current, file, want[group] = current+fmt.Sprintf("%s,k,,%d\n", group, has), file+fmt.Sprintf("%s,k,,%d\n", group, value), has
+		}
+	}
+	if err := parse(t, current+"held,k,,2").Write(t.Context(), calls, noProgress); err != nil {
+		t.Fatal(err)
+	}
+	before, err := calls.Decrease(t.Context(), "held", map[string]int64{"k": 2}, client.Hold("cart"), client.TTL(time.Hour))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want["held"] = 0
+	for id, rows := range []string{usersHeader + "held,k,,5", usersHeader + "g7:0,k,,7", file} {
+		table := parse(t, rows)
+		added := strings.Count(rows, "missing")
+		merged, err := run(t, Merge{Table: table, Cluster: calls, Keys: Keys{IfMissing: []string{"k"}}, ID: fmt.Sprint(id)})
+		if want := (Merged{Added: added, Superseded: len(table.rows) - added}); merged != want || err != nil {
+			t.Errorf("got %+v, %v; want %+v", merged, err, want)
+		}
+	}
+	for group, value := range want {
+		if got, err := calls.Get(t.Context(), group); err != nil || len(got.Counters) != 1 || got.Value("k") != value {
+			t.Errorf("%s has %v, %v; want %d", group, got.Counters, err, value)
+		}
+	}
+	// Each merge has two lookups, its ID, one refusal and its write. Nothing is needed for each row.
+	if got, err := calls.Get(t.Context(), "held"); err != nil || got.Revision > before.Revision+25 {
+		t.Errorf("the merges took %d log entries: %v", got.Revision-before.Revision, err)
+	}
+}
+
+// A later run reads the file after a row has expired, and must still have the same requests.
+func TestMergeCountsOnceAfterARowHasExpired(t *testing.T) {
+	calls, deadline := servertest.Start(t).Client(), time.Now().Add(time.Hour)
+	file := usersHeader + "a,k,,1," + deadline.UTC().Format(time.RFC3339) + "\n" + likes("g", 2*mergeRowsMax)
+	for _, at := range []time.Time{time.Now(), deadline.Add(time.Hour)} {
+		table, err := Parse([]byte(file), at, Options{})
+		if err == nil {
+			_, err = run(t, Merge{Table: table, Cluster: calls, Keys: sumAll, ID: "a"})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantValue(t, calls, "g", "likes", 2*mergeRowsMax)
+	}
+}
+
+func TestMergeSkipsRowsThatHaveExpired(t *testing.T) {
+	calls := servertest.Start(t).Client()
+	const past = "2020-01-01T00:00:00Z"
+	table := parse(t, usersHeader+"f,k,,1,"+past+"\ng,daily,,5,"+past+"\ng,daily,ann,2\ng,likes,,3\ng,likes,ann,1\ng,likes,bob,1,"+past)
+	merged, err := run(t, Merge{Table: table, Cluster: calls, Keys: sumAll, ID: "a"})
+	if want := (Merged{Added: 2, Expired: 4}); merged != want || err != nil {
+		t.Errorf("got %+v, %v; want %+v", merged, err, want)
+	}
+	if got, err := calls.Get(t.Context(), "g"); err != nil || fmt.Sprint(got.Counters) != "[{likes 2}]" {
+		t.Errorf("got %v, %v", got.Counters, err)
+	}
+}
+
+// The IDs were taken from the change feed after merges of this file by 0.24.0, with --merge-id undo.
+func TestMergeOfAnEarlierReleaseIsRefused(t *testing.T) {
+	calls := servertest.Start(t)
+	table := parse(t, usersHeader+"g,views,,10\n"+likes("g", 60))
+	for name, id := range map[string]string{"a counter": "merge:5w-EKGmks8cLJklwq7Dv7Q", "a user": "merge:v6htWKrgzKZl9VimMLCDbw", "a batch of --low-memory": "merge:thpuNjPxzYKpMD1nwHUgew"} {
+		if _, err := calls.Client().Batch(t.Context(), []counter.Operation{once("g", id, time.Hour)}); err != nil {
+			t.Fatal(err)
+		}
+		for mergeID, want := range map[string]error{"undo": ErrOldMerge, "other": nil} {
+			if err := (Merge{Table: table, Cluster: calls.Client(), Keys: sumAll, ID: mergeID}).Check(t.Context()); !errors.Is(err, want) {
+				t.Errorf("%s, under the ID %s: got %v", name, mergeID, err)
+			}
+		}
+		calls.Advance(2 * time.Hour)
+	}
+}
+
+// A consumer of one group receives only that group's events.
+func TestEveryChangedGroupHasTheEventOfTheMerge(t *testing.T) {
+	table := parse(t, usersHeader+"a,k,,1\n"+likes("b", 2*mergeRowsMax)+"c,k,,1\nc,l,,1\nd,k,,1")
+	for r := range (Merge{Keys: sumAll}).requestsOf(table.fileRows) {
+		operations, _ := r.operations()
+		for _, o := range operations {
+			if !slices.ContainsFunc(operations, func(id counter.Operation) bool { return id.Group == o.Group && strings.HasPrefix(id.ID, "merge:") }) {
+				t.Errorf("%s has no ID in %v", o.Group, operations)
+			}
+		}
+	}
+}
+
+// The time does not pass during the merge, so all of its short-lived IDs exist together.
+func TestMergeRestoresHalfOfTheMemory(t *testing.T) {
+	for _, shape := range []struct{ groups, counters, likes int }{{3000, 1, 0}, {1000, 3, 0}, {200, 19, 0}, {30, 1, 100}} {
+		var file strings.Builder
+		for i := range shape.groups {
+			file.WriteString(strings.ReplaceAll(counters(fmt.Sprint("post:", i), shape.counters), ",1\n", ",,9\n") + likes(fmt.Sprint("post:", i), shape.likes))
+		}
+		table, before, after := parse(t, usersHeader+file.String()), newMachineCluster(fsm.HighestLevel), newMachineCluster(fsm.HighestLevel)
+		_, err := Merge{Table: table, Cluster: after, Keys: sumAll}.Write(t.Context(), noProgress)
+		if err := errors.Join(err, table.Write(t.Context(), before, noProgress)); err != nil {
+			t.Fatal(err)
+		}
+		half, peak := before.machine.Bytes(), after.machine.Bytes()
+		for range 3 {
+			after.stateAt(after.timeMs + 1000)
+		}
+		if end := after.machine.Bytes(); peak > 2*half*9/10 || end > half*21/20 || !maps.Equal(valuesOf(before.machine), valuesOf(after.machine)) {
+			t.Errorf("%+v: the data took %d bytes, and takes %d during the merge and %d after it", shape, half, peak, end)
+		}
+	}
+}
+
+func TestMergedTiesKeepTheirOrder(t *testing.T) {
+	table, c := parse(t, usersHeader+likes("g", 2*mergeRowsMax+10)), newMachineCluster(fsm.HighestLevel)
+	if _, err := (Merge{Table: table, Cluster: c, Keys: sumAll}).Write(t.Context(), noProgress); err != nil {
+		t.Fatal(err)
+	}
+	if !slices.EqualFunc(c.ranking("g", "likes", false), table.rows, func(e counter.RankEntry, r Row) bool { return e.ID == r.User }) {
+		t.Error("the users have another order")
 	}
 }

@@ -3,241 +3,173 @@ package bulk
 import (
 	"crypto/sha256"
 	"encoding/base64"
+	"fmt"
 	"iter"
 	"math/big"
 	"slices"
 	"strings"
+	"time"
 
+	"tally/client"
 	"tally/counter"
 )
 
-// addition is the unit of a merge: the plain counts of one counter or group, or all contributions
-// of one user to one group. It is applied whole and at most once.
-type addition struct {
-	rows []Row
-	id   string // "" if only the batch is remembered
-	// through has an ID for this plain count, and one for each later one of the group. Each says that
-	// the group's plain counts are merged up to there.
-	through []string
-	// reconciled is set if the user has contributions in the cluster. The ID is recorded even if they
-	// supersede all rows, or a repeated merge would add the rows after the user has withdrawn those.
-	reconciled *reconciled
-	// expiries has the expiries that the file gives to the group's counters, by key.
-	expiries map[string]counter.Expiry
+// mergeRowsMax is the size of a merge's requests. Each stores an ID, which should take little memory
+// beside its rows. A row has up to three operations, and all must fit into a batch.
+const mergeRowsMax = 200
+
+// mergeRow is a row with the way in which it is merged. A counter's own row has its plain count.
+type mergeRow struct {
+	Row
+	ifMissing bool
+	// choice has the sorted keys of the exclusive set, if the row is a contribution to one.
+	choice []string
+	// counterExpiry is the expiry that the file gives to the row's counter.
+	counterExpiry counter.Expiry
 }
 
-func (a *addition) isPlain() bool { return a.rows[0].User == "" }
+// mergeRequest is the unit of a merge. It is applied whole and at most once.
+type mergeRequest struct {
+	group, id string // of its deduplication ID
+	rows      []mergeRow
+}
 
-// added returns the rows that are not superseded.
-func (a *addition) added() []Row {
-	if a.reconciled != nil {
-		return a.reconciled.rows
+// requestsOf yields the requests for some whole groups. They depend only on the file and the flags,
+// and not on the time or the cluster, so that every run of a merge has the same ones.
+func (m Merge) requestsOf(rows []Row) iter.Seq[mergeRequest] {
+	return func(yield func(mergeRequest) bool) {
+		var next []mergeRow
+		for row := range m.rowsToMerge(rows) {
+			if next = append(next, row); len(next) == mergeRowsMax {
+				if !yield(m.newRequest(next)) {
+					return
+				}
+				next = nil
+			}
+		}
+		if len(next) > 0 {
+			yield(m.newRequest(next))
+		}
 	}
-	return a.rows
 }
 
-// live returns the added rows that have not expired since the file was read. Nodes would refuse their
-// deadlines, and a contribution would bring its expired counter back without one.
-func (a *addition) live(nowMs int64) []Row {
-	hasPassed := func(e counter.Expiry) bool { return e.Rule == counter.ExpireAt && e.Ms <= nowMs }
-	return slices.DeleteFunc(slices.Clone(a.added()), func(r Row) bool { return hasPassed(r.Expiry) || hasPassed(a.expiries[r.Key]) })
-}
-
-// additionsOf returns the additions for the rows of one group. Plain counts come first, because they
-// create the counters with their deadlines. Users follow in the order of their rows.
-func (m Merge) additionsOf(group []Row) []addition {
-	var counts, users []addition
-	indexOf, expiries := map[string]int{}, map[string]counter.Expiry{}
-	for rows := range runs(group, sameCounter) {
-		for _, row := range rows {
-			switch at, known := indexOf[row.User]; {
-			case row.User == "":
-				row.Value, expiries[row.Key] = plainCount(rows).Int64(), row.Expiry
-				counts = append(counts, addition{rows: []Row{row}, id: onceID(m.ID, row.Group, "counter", row.Key)})
-			case row.Value == 0: // the same as no contribution
-			case known:
-				users[at].rows = append(users[at].rows, row)
-			default:
-				indexOf[row.User] = len(users)
-				users = append(users, addition{rows: []Row{row}, id: onceID(m.ID, row.Group, "user", row.User), expiries: expiries})
+// rowsToMerge yields each counter's plain count first, because that creates the counter with its
+// deadline. The contributions follow in the order of the file, which becomes the order of ties.
+func (m Merge) rowsToMerge(all []Row) iter.Seq[mergeRow] {
+	return func(yield func(mergeRow) bool) {
+		for rows := range runs(all, sameCounter) {
+			var expiry counter.Expiry
+			if total := totalOf(rows); total != nil {
+				plain := mergeRow{Row: *total, ifMissing: m.Keys.isIfMissing(total.Key)}
+				plain.Value, expiry = plainCount(rows).Int64(), total.Expiry
+				if !yield(plain) {
+					return
+				}
+			}
+			choice := slices.Sorted(slices.Values(m.Keys.choiceOf(rows[0].Key)))
+			for _, row := range rows {
+				// A contribution of 0 is the same as none.
+				if row.User != "" && row.Value != 0 && !yield(mergeRow{Row: row, choice: choice, counterExpiry: expiry}) {
+					return
+				}
 			}
 		}
 	}
-	through := make([]string, len(counts))
-	for i := range counts {
-		through[i], counts[i].through = onceID(counts[i].id, "through"), through[i:]
+}
+
+// newRequest derives the request's ID from all that decides its effect.
+func (m Merge) newRequest(rows []mergeRow) mergeRequest {
+	var content []byte
+	for _, r := range rows {
+		content = fmt.Appendf(content, "%q %q %q %d %t %q", r.Group, r.Key, r.User, r.Value, r.ifMissing, r.choice)
+		if r.expires() {
+			content = fmt.Appendf(content, " %d %d", r.Expiry.Rule, r.Expiry.Ms)
+		}
 	}
-	if len(counts) > 0 { // a file with other counters must find this one, too
-		through[len(counts)-1] = onceID(m.ID, group[0].Group, "group")
-	}
-	return append(counts, users...)
+	return mergeRequest{group: rows[0].Group, id: onceID(m.ID, "request", string(content)), rows: rows}
 }
 
 // plainCount returns the total of one counter without its contributions.
 func plainCount(rows []Row) *big.Int {
-	count := new(big.Int)
-	for _, row := range rows {
-		if row.User == "" {
-			count.Add(count, big.NewInt(row.Value))
-		} else {
-			count.Sub(count, big.NewInt(row.Value))
-		}
-	}
-	return count
+	count := sumOfContributions(rows)
+	return count.Sub(big.NewInt(totalOf(rows).Value), count)
 }
 
 // onceID returns a short ID for a list of names. Clusters remember these IDs, so they must be the same
-// in every version.
+// in every version. Consumers of the change feed recognize a merge by their prefix.
 func onceID(names ...string) string {
 	sum := sha256.Sum256([]byte(strings.Join(names, "\x00")))
 	return "merge:" + base64.RawURLEncoding.EncodeToString(sum[:16])
 }
 
-// mergeRowsMax is the size from which a batch takes no further addition. It is small, because a refusal
-// names only one operation, and the rest of the batch is then sent again.
-const mergeRowsMax = 50
+func once(group, id string, ttl time.Duration) counter.Operation {
+	return counter.Operation{Kind: counter.Once, Group: group, ID: id, Expiry: counter.Expiry{Rule: counter.ExpireAfter, Ms: ttl.Milliseconds()}}
+}
 
-// mergeBatch is the additions of one request.
+// operations returns the batch of a request, and for each operation the index of its row.
 //
-// Its ID lets another run of the same file skip it, whichever IDs the additions have recorded. So
-// batches and their IDs must be the same in every version, and must not depend on the memory.
-type mergeBatch struct {
-	group, id string // of its operation Once
-	additions []addition
-	// handled has the marks that earlier batches have recorded or checked. The batches of a group share it,
-	// and are handled one after the other.
-	handled markSet
-}
-
-func newMergeBatch(additions []addition, handled markSet) mergeBatch {
-	var ids []string
-	for _, a := range additions {
-		ids = append(ids, a.id)
-	}
-	return mergeBatch{group: additions[0].rows[0].Group, id: onceID(ids...), additions: additions, handled: handled}
-}
-
-// batchesOf yields the additions for some whole groups, as many at a time as one batch takes.
-func (m Merge) batchesOf(rows []Row) iter.Seq[mergeBatch] {
-	return func(yield func(mergeBatch) bool) {
-		var additions []addition
-		size, handled := 0, markSet{}
-		for group := range runs(rows, sameGroup) {
-			for _, a := range m.additionsOf(group) {
-				if size >= mergeRowsMax {
-					if !yield(newMergeBatch(additions, handled)) {
-						return
-					}
-					additions, size = nil, 0
-				}
-				additions = append(additions, a)
-				size += len(a.rows)
-			}
+// The first group remembers the request's ID. The other groups record it only for the sake of its event,
+// because a consumer of the change feed sees no events of the groups outside its prefix.
+func (r *mergeRequest) operations() (operations []counter.Operation, owners []int) {
+	operations, owners = []counter.Operation{once(r.group, r.id, MergeMemory)}, []int{0}
+	var tiebreak int64 // kept small, because each contribution stores it; equal ones are ranked by user
+	for i := range r.rows {
+		row := &r.rows[i]
+		if i == 0 || !sameCounter(&row.Row, &r.rows[i-1].Row) {
+			tiebreak = 0
+		} else if row.User < r.rows[i-1].User {
+			tiebreak++
 		}
-		if len(additions) > 0 {
-			yield(newMergeBatch(additions, handled))
+		if row.Group != operations[len(operations)-1].Group {
+			operations = append(operations, once(row.Group, r.id, counter.ExpiryMin))
 		}
-	}
-}
-
-// toWrite returns the batch, with fewer IDs if memory is short. The plain counts of a group then become
-// one addition. Choices get no ID, because their condition already keeps them from counting twice.
-func (m Merge) toWrite(batch mergeBatch) mergeBatch {
-	if m.IDs == AllIDs {
-		return batch
-	}
-	var result []addition
-	for _, a := range batch.additions {
-		last := len(result) - 1
-		switch {
-		case m.IDs == BatchIDs:
-			a.id = ""
-		case a.isPlain() && last >= 0 && result[last].rows[0].Group == a.rows[0].Group:
-			result[last] = addition{rows: slices.Concat(result[last].rows, a.rows), id: a.through[0]}
-			continue
-		case !a.isPlain() && m.Keys.areChoices(a.rows) && !m.batchesShift:
-			a.id = ""
-		}
-		result = append(result, a)
-	}
-	batch.additions = result
-	return batch
-}
-
-// The owners of operations that belong to no single addition.
-const (
-	wholeBatch = -1
-	anyMark    = -2
-)
-
-// operations returns the operations of a batch, and for each the index of its addition.
-func (b *mergeBatch) operations(nowMs int64) (operations []counter.Operation, owners []int) {
-	operations = append(operations, once(b.group, b.id))
-	owners = append(owners, wholeBatch)
-	for i, a := range b.additions {
-		for _, o := range a.operations(int64(i), nowMs) {
-			operations = append(operations, o)
+		operations = row.appendOperations(operations, tiebreak)
+		for len(owners) < len(operations) {
 			owners = append(owners, i)
 		}
 	}
 	return operations, owners
 }
 
-// drop removes additions, and returns the number of their rows.
-func (b *mergeBatch) drop(from, to int) (rows int) {
-	for _, a := range b.additions[from:to] {
-		rows += len(a.rows)
-	}
-	b.additions = slices.Delete(b.additions, from, to)
-	return rows
-}
-
-func (a *addition) operations(tiebreak, nowMs int64) (operations []counter.Operation) {
-	first := &a.rows[0]
-	if a.id != "" {
-		operations = append(operations, once(first.Group, a.id))
-	}
-	if a.isPlain() {
-		for _, row := range a.live(nowMs) {
-			operations = append(operations, row.merged(counter.Increase))
-		}
-		return operations
-	}
-	none := counter.Operation{Kind: counter.Require, Group: first.Group, Contributor: first.User, Bounds: counter.Bounds{HasMin: true, HasMax: true}}
-	if a.reconciled == nil {
-		none.All = true
-	} else {
-		none.Keys = a.reconciled.unused
-	}
-	if none.All || len(none.Keys) > 0 {
-		operations = append(operations, none)
-	}
-	for _, row := range a.live(nowMs) {
-		o := row.merged(counter.Contribute)
-		if !none.All && !slices.Contains(none.Keys, row.Key) { // a sum
-			o.Kind = counter.IncreaseContribution
-		}
-		o.Tiebreak = tiebreak
-		operations = append(operations, o)
-	}
-	return operations
-}
-
-// merged returns the operation that adds the row. A deadline that the cluster already has stays.
-func (r *Row) merged(kind counter.Kind) counter.Operation {
-	o := counter.Operation{Kind: kind, Group: r.Group, Contributor: r.User, Counters: []counter.Counter{{Key: r.Key, Value: r.Value}}}
-	if r.expires() {
+func (r *mergeRow) appendOperations(operations []counter.Operation, tiebreak int64) []counter.Operation {
+	o := counter.Operation{Kind: counter.Increase, Group: r.Group, Contributor: r.User, Counters: []counter.Counter{{Key: r.Key, Value: r.Value}}}
+	if r.expires() { // a deadline that the cluster already has stays
 		o.Expiry = r.Expiry
 		o.Expiry.IfNone = true
 	}
-	return o
+	switch {
+	case r.ifMissing: // a condition cannot tell a missing counter from 0, but a set with keep can
+		o.Kind, o.Keep = counter.Set, counter.KeepLowest
+		if r.Value < 0 {
+			o.Keep = counter.KeepHighest
+		}
+	case r.choice != nil:
+		o.Kind, o.Tiebreak = counter.Contribute, tiebreak
+	case r.User != "":
+		o.Kind, o.Tiebreak = counter.IncreaseContribution, tiebreak
+	}
+	if rivals := r.rivals(); rivals.Keys != nil {
+		zero := counter.Bounds{}.WithMin(0).WithMax(0)
+		operations = append(operations, counter.Operation{Kind: counter.Require, Group: r.Group, Contributor: r.User, Keys: rivals.Keys, Bounds: zero})
+	}
+	return append(operations, o)
+}
+
+// rivals returns the counters or contributions that supersede the row if the cluster has one of them.
+// For a sum, it has no keys.
+func (r *mergeRow) rivals() client.Part {
+	if r.ifMissing {
+		return client.Part{Group: r.Group, Keys: []string{r.Key}}
+	}
+	return client.Part{Group: r.Group, Keys: r.choice, User: r.User}
+}
+
+// hasExpired reports whether the row or its counter has expired. Nodes would refuse such a deadline,
+// and a contribution would bring its expired counter back without one.
+func (r *mergeRow) hasExpired(nowMs int64) bool {
+	return hasPassed(r.Expiry, nowMs) || hasPassed(r.counterExpiry, nowMs)
 }
 
 func (r *Row) expires() bool {
 	return r.Expiry.Rule == counter.ExpireAt || r.Expiry.Rule == counter.ExpireAfter
-}
-
-func once(group, id string) counter.Operation {
-	expiry := counter.Expiry{Rule: counter.ExpireAfter, Ms: MergeMemory.Milliseconds()}
-	return counter.Operation{Kind: counter.Once, Group: group, ID: id, Expiry: expiry}
 }

@@ -34,17 +34,17 @@ var roundedNumber = regexp.MustCompile(`(?:^|[^\w.,])-?\d(?:[.,]\d+)?[eE]\+\d\d+
 var formattedID = regexp.MustCompile(`^(\d+\.0+|[1-9]\d{0,2}((,\d{3})+|(\.\d{3})+|(\p{Zs}\d{3})+))$`)
 
 // checkFormatted tells the user of a name that is probably not the ID that it was.
-func (t *Table) checkFormatted(name string, line int) {
+func (t *Table) checkFormatted(name string, at position) {
 	if strings.ContainsAny(name, ".,\u00A0\u202F ") && formattedID.MatchString(name) {
-		t.remark("names that look like formatted numbers", "they are taken as text, so 42.0 is not the ID 42", name, line)
+		t.remark("names that look like formatted numbers", "they are taken as text, so 42.0 is not the ID 42", name, at)
 	}
 }
 
 // readName returns the name in a cell of CSV, and records what the user should know about it.
 // trimmed means that there were spaces around the cell.
-func (t *Table) readName(cell string, names Names, trimmed bool, line int) (string, error) {
+func (t *Table) readName(cell string, names Names, trimmed bool, at position) (string, error) {
 	if cell == "NULL" || cell == `\N` {
-		t.remark("names that look like the NULL of a database", "they are taken as text", cell, line)
+		t.remark("names that look like the NULL of a database", "they are taken as text", cell, at)
 	}
 	switch names {
 	case Exact:
@@ -58,19 +58,19 @@ func (t *Table) readName(cell string, names Names, trimmed bool, line int) (stri
 			"pass --names exact to keep it, or --names export to remove it, as in a file from tally export", hint.Shorten(cell))
 	}
 	if name == cell && strings.Contains(cell, "+") && roundedNumber.MatchString(cell) {
-		if !needsMark(cell) { // an export writes such a name as it is, so it cannot be refused
-			t.remark("names that end with a rounded number", "format IDs as text, and save the file again", cell, line)
+		if !mayHaveMark(cell) { // an export writes such a name as it is, so it cannot be refused
+			t.remark("names that end with a rounded number", "format IDs as text, and save the file again", cell, at)
 		} else {
 			return "", fmt.Errorf("the name %s is a long number that a spreadsheet has rounded, so digits are lost; "+
 				"load the IDs into a column that is formatted as text, or use --names exact if this is the name", hint.Shorten(cell))
 		}
 	}
-	t.checkFormatted(cell, line)
+	t.checkFormatted(cell, at)
 	if trimmed && cell != "" {
-		t.remark("names that lose the spaces around them", "if the file is from a database, use --names exact", cell, line)
+		t.remark("names that lose the spaces around them", "if the file is from a database, use --names exact", cell, at)
 	}
 	if strings.Contains(cell, `\\`) {
-		t.remark("names with two backslashes, which both stay", "if the file is from mysql --batch, use --names mysql", cell, line)
+		t.remark("names with two backslashes, which both stay", "if the file is from mysql --batch, use --names mysql", cell, at)
 	}
 	return name, nil
 }

@@ -44,7 +44,7 @@ func TestWaysToReadNames(t *testing.T) {
 }
 
 func TestApostrophesAreRemovedOnlyFromExports(t *testing.T) {
-	for cell, name := range map[string]string{"'90s": "90s", "''007": "'007", "'1.23457E+17": "1.23457E+17", `"a;'=1"`: "a;=1", "'a '": "a "} {
+	for cell, name := range map[string]string{"'007": "007", "''007": "'007", "'1.23457E+17": "1.23457E+17", `"a;'=1"`: "a;=1", "'a '": "a "} {
 		export := written([]Row{{Group: "g", Key: name, Value: 1}}, CSV)
 		unsigned := "group,key,value,expires\ng," + cell + ",1,\n" // as 0.23.0, an editor or a spreadsheet writes it
 		const undecided = "--names exact to keep it, or --names export to remove it"
@@ -60,7 +60,7 @@ func TestApostrophesAreRemovedOnlyFromExports(t *testing.T) {
 			{text: export, names: Exact, refusal: "leave out --names exact"},
 			{text: unsigned, refusal: undecided},
 			{text: strings.Replace(unsigned, "group,key,value,expires", `"group","key","value","expires"`, 1), refusal: undecided},
-			{text: written([]Row{{Group: "7", Key: "k"}}, CSV) + unsigned, refusal: undecided},
+			{text: written([]Row{{Group: "07", Key: "k"}}, CSV) + unsigned, refusal: undecided},
 			{text: unsigned, names: Exported, key: name},
 			{text: unsigned, names: Exact, key: strings.Trim(cell, `"`)},
 		} {
@@ -69,6 +69,14 @@ func TestApostrophesAreRemovedOnlyFromExports(t *testing.T) {
 				t.Errorf("%+v: got %+v, %v", test, table, err)
 			}
 		}
+	}
+}
+
+// Version 0.24.0 has marked every name that does not begin with a letter.
+func TestOlderExportsImportRight(t *testing.T) {
+	table := parse(t, "group,key,user,value,\"expires\"\ng,k,'42,1,\ng,k,''42,1,\ng,k,'90s,1,\ng,k,'/a,1,\ng,k,'x,1,\n")
+	if got := usersOf(table.rows); !slices.Equal(got, []string{"42", "'42", "90s", "/a", "'x"}) {
+		t.Errorf("got %q", got)
 	}
 }
 

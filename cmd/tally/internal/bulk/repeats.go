@@ -3,32 +3,19 @@ package bulk
 import (
 	"math"
 	"slices"
+
+	"tally/internal/encoding/hint"
 )
 
-// amountKeys returns the keys whose contributions are amounts, such as gifts. The others have only
-// likes, which a user can give only once.
-func (t *Table) amountKeys() map[string]bool {
-	keys := map[string]bool{}
-	for _, key := range t.options.Sums {
-		keys[key] = true
-	}
-	for i := range t.rows {
-		if row := &t.rows[i]; row.User != "" && row.Value != 0 && row.Value != 1 {
-			keys[row.Key] = true
-		}
-	}
-	return keys
-}
-
-// combine leaves one row for a counter, and one for each of its users. Further rows are added up if
-// the options say so, and are problems otherwise. The only exception is a user's repeated like.
-// amounts says whether the counter's key is in amountKeys.
-func (t *Table) combine(rows []Row, amounts bool) []Row {
+// combine leaves one row for a counter, and one for each of its users. Further rows are added up or
+// left out if the options say so, and are problems otherwise.
+func (t *Table) combine(rows []Row) []Row {
 	if len(rows) == 1 {
 		return rows
 	}
 	hasUsers := slices.ContainsFunc(rows, func(r Row) bool { return r.User != "" })
-	kept, seen := rows[:0], make(map[string]int, len(rows))
+	isSum, isChoice := t.options.Keys.isSum(rows[0].Key), t.options.Keys.choiceOf(rows[0].Key) != nil
+	kept, seen := rows[:0], map[string]int{}
 	for _, row := range rows {
 		at, repeated := seen[row.User]
 		if !repeated {
@@ -37,24 +24,44 @@ func (t *Table) combine(rows []Row, amounts bool) []Row {
 		}
 		first := &kept[at]
 		sum, fits := add(first.Value, row.Value)
-		switch isLike := row.User != "" && !amounts; {
+		switch given := row.User != ""; {
 		case row.Expiry != first.Expiry:
 			t.problems.addf(&row, "%s has another expiry in %s; keep one of the rows, or give them the same expiry", row.what(), first.place())
-		case isLike && row.Value != first.Value:
-			t.problems.addf(&row, "%s is %d here, but %d in %s; keep one of the rows, or pass --add-up and --sums with the key to sum them",
-				row.what(), row.Value, first.Value, first.place())
-		case isLike:
-			t.remark("rows that repeat a user's like", "each like counts once; if the rows are amounts, pass --add-up and --sums with their key", row.User, row.Line)
+		case given && isChoice && row.Value != first.Value:
+			t.problems.addf(&row, "%s is %d here, but %d in %s; keep one of the rows", row.what(), row.Value, first.Value, first.place())
+		case given && isChoice:
+			t.remark("rows that repeat a user's choice", "each choice counts once", row.User, row.position)
+		case given && !isSum:
+			t.problems.addf(&row, "%s is also in %s; pass --add-up, and name the key in --sums to sum such rows, or in --exclusive to count them once",
+				row.what(), first.place())
 		case !t.options.AddUp:
-			t.problems.addf(&row, "%s is also in %s; pass --add-up to sum such rows, or remove the extra rows", row.what(), first.place())
-		case row.User == "" && hasUsers && !t.options.Totals: // probably the NULLs of deleted accounts
+			t.problems.addf(&row, "%s is also in %s; pass --add-up to sum such rows, or leave some out with --skip 'COLUMN=TEXT'", row.what(), first.place())
+		case !given && hasUsers && !t.options.Totals: // probably the NULLs of deleted accounts
 			t.problems.addf(&row, "the user is empty here and in %s, so the sum of these rows would replace the total of %s; "+
 				"name the users, or pass --totals if the rows are totals", first.place(), row.what())
-		case !fits || row.User != "" && sum == math.MinInt64:
+		case !fits || given && sum == math.MinInt64:
 			t.problems.addf(&row, "with this row, %s does not fit a signed 64-bit integer; count in a larger unit", row.what())
 		default:
 			first.Value = sum
 		}
 	}
 	return kept
+}
+
+// checkChoices adds a problem for each user who has chosen two keys of an exclusive set in one group.
+func (t *Table) checkChoices(group []Row) {
+	for _, set := range t.options.Keys.Exclusive {
+		chosen := map[string]*Row{}
+		for i := 0; i < len(group) && len(set) > 1; i++ {
+			row := &group[i]
+			if row.User == "" || row.Value == 0 || !slices.Contains(set, row.Key) {
+				continue
+			}
+			if first := chosen[row.User]; first != nil {
+				t.problems.addf(row, "%s is a second choice beside %s in %s; keep one of the rows, or give each key its own --exclusive",
+					row.what(), hint.Shorten(first.Key), first.place())
+			}
+			chosen[row.User] = row
+		}
+	}
 }

@@ -22,7 +22,7 @@ const ignoredShownMax = 20
 // program that fails leaves one.
 const emptyRow = "{}"
 
-// jsonReader reads lines with one object each.
+// jsonReader reads objects, each of which is a row.
 type jsonReader struct {
 	table   *Table
 	line    bytes.Buffer
@@ -32,33 +32,65 @@ type jsonReader struct {
 }
 
 func (t *Table) parseJSONLines(text string) error {
-	in := jsonReader{table: t, found: make([]bool, len(t.options.columns()))}
+	in := jsonReader{table: t, found: make([]bool, len(t.options.columns))}
 	number, r := 0, t.options.newRecord()
 	for line := range strings.Lines(text) {
 		number++
-		if line = strings.TrimSpace(strings.TrimPrefix(line, textfile.Mark)); line == "" || line == emptyRow {
-			continue
+		if line = strings.TrimSpace(strings.TrimPrefix(line, textfile.Mark)); line != "" && len(t.rows) <= RowsMax {
+			in.add(line, r, position{Line: number})
 		}
-		r.reset(number)
-		err := in.read(line, r)
-		if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
-			err = fmt.Errorf("invalid JSON: %w; write one whole object on each line", syntax.Err)
-		}
-		if err != nil {
-			t.problems.addf(&Row{Line: number}, "%v", err)
-			continue
-		}
-		t.add(r)
 	}
 	return in.checkFound()
+}
+
+func (t *Table) parseJSONArray(text string) error {
+	in := jsonReader{table: t, found: make([]bool, len(t.options.columns))}
+	// The reader of each object reports a repeated name, with its position.
+	array, r := jsontext.NewDecoder(strings.NewReader(text), jsontext.AllowDuplicateNames(true)), t.options.newRecord()
+	_, err := array.ReadToken()
+	for at := (position{1, true}); err == nil && array.PeekKind() != ']' && len(t.rows) <= RowsMax; at.Line++ {
+		var object jsontext.Value
+		if object, err = array.ReadValue(); err == nil {
+			in.add(string(object), r, at)
+		}
+	}
+	if err == nil {
+		_, err = array.ReadToken()
+	}
+	if err == nil && array.InputOffset() < int64(len(text)) {
+		err = errors.New("text follows the array")
+	}
+	if err != nil {
+		return fmt.Errorf("it is not one valid JSON array: %w; check the program that wrote it", err)
+	}
+	return in.checkFound()
+}
+
+// add adds the rows of an object to the table, or its problems.
+func (in *jsonReader) add(object string, r *record, at position) {
+	if object == emptyRow {
+		return
+	}
+	r.reset(at)
+	err := in.read(object, r)
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		err = fmt.Errorf("invalid JSON: %w; write one whole object on each line", syntax.Err)
+	} else if in.table.skips(r) {
+		return
+	}
+	if err != nil {
+		in.table.problems.addf(&Row{position: at}, "%v", err)
+		return
+	}
+	in.table.add(r)
 }
 
 // checkFound returns an error if no line has a required field. With a layout, a line without a count
 // sets no counter, so a misspelled field would otherwise import nothing.
 func (in *jsonReader) checkFound() error {
-	options := in.table.options
+	options := &in.table.options
 	var missing, present []string
-	for i, c := range options.columns() {
+	for i, c := range options.columns {
 		if in.found[i] {
 			present = append(present, c.name)
 		} else if !c.optional {
@@ -69,11 +101,11 @@ func (in *jsonReader) checkFound() error {
 	if len(missing) == 0 || len(present) == 0 || options.Layout == nil && len(in.ignored) == 0 {
 		return nil
 	}
-	advice := "In --group and --counter, name the fields as the file does."
+	advice := "In --group, --counter and --user-column, name the fields as the file does."
 	if options.Layout == nil {
 		advice = "Rename the fields. If the file has a field for each count, name the fields like this: " + layoutExample
 	}
-	return fmt.Errorf("no line has %s; the file has the fields %s\n%s", listColumns(missing), listColumns(present), advice)
+	return fmt.Errorf("no line has %s; the file has the fields %s\n%s", listNames(missing), listNames(present), advice)
 }
 
 func (in *jsonReader) read(line string, r *record) error {
@@ -91,12 +123,17 @@ func (in *jsonReader) read(line string, r *record) error {
 		if name, err = in.decoder.ReadToken(); err != nil || name.Kind() == '}' {
 			break
 		}
-		if column := in.table.options.columnOf(name.String()); column >= 0 {
+		label := Label{Column: name.String()}
+		if column := in.table.options.columnOf(label.Column); column >= 0 {
 			err = in.readField(column, r)
-			continue
+			label.Text = r.cells[column]
+		} else {
+			misnamed = errors.Join(misnamed, in.ignore(label.Column))
+			label.Text, err = in.readText()
 		}
-		misnamed = errors.Join(misnamed, in.ignore(name.String()))
-		err = in.decoder.SkipValue()
+		if in.table.options.needsLabels() {
+			r.labels = append(r.labels, label)
+		}
 	}
 	if err != nil {
 		return err
@@ -113,7 +150,7 @@ func (in *jsonReader) read(line string, r *record) error {
 		}
 	}
 	if !r.has[userColumn] && in.table.options.Users == RequireUsers {
-		return errors.New(`the field "user" is missing; write null if the row sets the counter itself`)
+		return fmt.Errorf("the field %q is missing; write null if the row sets the counter itself, or name another field in --user-column", in.table.options.columns[userColumn].name)
 	}
 	if misnamed != nil && !r.has[expiresColumn] {
 		return fmt.Errorf("the field %w", misnamed)
@@ -122,7 +159,7 @@ func (in *jsonReader) read(line string, r *record) error {
 }
 
 func (in *jsonReader) readField(column int, r *record) error {
-	c := in.table.options.columns()[column]
+	c := in.table.options.columns[column]
 	in.found[column] = true
 	token, err := in.decoder.ReadToken()
 	switch kind := token.Kind(); {
@@ -135,7 +172,7 @@ func (in *jsonReader) readField(column int, r *record) error {
 	case kind == '"', kind == '0':
 		r.cells[column] = token.String() // of a number, the digits as they are written
 		if kind == '0' && c.hasNames {
-			in.table.checkFormatted(r.cells[column], r.line)
+			in.table.checkFormatted(r.cells[column], r.position)
 		}
 	case kind != 'n' && c == fixedColumns[userColumn]:
 		return errors.New(`the field "user" must be a string or a number; to ignore it, pass --contributions=false`)
@@ -144,6 +181,18 @@ func (in *jsonReader) readField(column int, r *record) error {
 	}
 	r.has[column] = true
 	return nil
+}
+
+// readText reads the value of an ignored field. It returns "" for null.
+func (in *jsonReader) readText() (string, error) {
+	if kind := in.decoder.PeekKind(); kind == '{' || kind == '[' || kind == 'n' || !in.table.options.needsLabels() {
+		return "", in.decoder.SkipValue()
+	}
+	token, err := in.decoder.ReadToken()
+	if err != nil {
+		return "", err
+	}
+	return token.String(), nil
 }
 
 func (in *jsonReader) ignore(name string) error {

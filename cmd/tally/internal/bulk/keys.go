@@ -1,0 +1,74 @@
+package bulk
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"tally/counter"
+)
+
+// OtherKeys, among Keys.Sums, stands for every key that Keys does not name.
+const OtherKeys = "*"
+
+// Keys says how two values of a key are combined, in a merge and in the repeated rows of a file.
+type Keys struct {
+	// Sums are the keys whose values and contributions are added.
+	Sums []string
+	// Exclusive has sets of keys. A user contributes to at most one key of a set, and only once.
+	Exclusive [][]string
+	// IfMissing are the keys of counters that a merge sets only if the cluster lacks them.
+	IfMissing []string
+}
+
+// Check returns an error if a key is invalid, or has two meanings.
+func (k Keys) Check() error {
+	named := slices.Concat(slices.Concat(k.Exclusive...), k.Sums, k.IfMissing)
+	for i, key := range named {
+		if err := counter.CheckKey(key); err != nil {
+			return err
+		}
+		if slices.Contains(named[:i], key) {
+			return fmt.Errorf("the key %q is named twice", key)
+		}
+	}
+	return nil
+}
+
+// CheckNamed returns an error unless k says how to merge each key of the table. A guess would drop
+// gifts, double votes or reopen a poll, and a second merge could not correct that.
+func (k Keys) CheckNamed(t *Table) error {
+	unnamed := map[string]bool{}
+	for i := range t.fileRows {
+		switch row := &t.fileRows[i]; {
+		case row.User != "" && k.isIfMissing(row.Key):
+			return fmt.Errorf("%s has %s, but --if-missing is only for counters without contributions; "+
+				"to keep a user's newer contribution, name the key in --exclusive", row.place(), row.what())
+		case !k.isSum(row.Key) && !k.isIfMissing(row.Key) && k.choiceOf(row.Key) == nil:
+			unnamed[row.Key] = true
+		}
+	}
+	if len(unnamed) == 0 {
+		return nil
+	}
+	return fmt.Errorf("no flag says how to merge these keys: %s\n"+
+		"Name counts and gifts in --sums, each like or poll in its own --exclusive, and stock, switches and peaks in --if-missing, "+
+		"such as --sums views,gifts --exclusive yes,no --if-missing open. --sums '*' stands for all keys that no other flag names",
+		listNames(slices.Sorted(maps.Keys(unnamed))))
+}
+
+func (k Keys) isSum(key string) bool {
+	return slices.Contains(k.Sums, key) || slices.Contains(k.Sums, OtherKeys) && !k.isIfMissing(key) && k.choiceOf(key) == nil
+}
+
+func (k Keys) isIfMissing(key string) bool { return slices.Contains(k.IfMissing, key) }
+
+// choiceOf returns the exclusive set with the key, or nil.
+func (k Keys) choiceOf(key string) []string {
+	for _, set := range k.Exclusive {
+		if slices.Contains(set, key) {
+			return set
+		}
+	}
+	return nil
+}

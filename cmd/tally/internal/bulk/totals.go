@@ -1,0 +1,177 @@
+package bulk
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// Reports often have rows with totals, which would count everything twice. This file finds such rows, and
+// leaves out those that the user names.
+
+// Label is the text of a cell, with the name of its column.
+type Label struct{ Column, Text string }
+
+// ParseLabel reads COLUMN=TEXT. The text may be empty.
+func ParseLabel(flag string) (Label, error) {
+	column, text, found := strings.Cut(flag, "=")
+	if !found || plainSpaces(column) == "" {
+		return Label{}, fmt.Errorf("--skip %q: want a column and the text of its cell, such as 'Region=Total'", flag)
+	}
+	return Label{plainSpaces(column), strings.TrimSpace(text)}, nil
+}
+
+// flag returns the flag that skips the rows with the label, quoted for a shell.
+func (l Label) flag() string {
+	return "--skip '" + strings.ReplaceAll(plainSpaces(l.Column+"="+l.Text), "'", `'\''`) + "'"
+}
+
+// skips reports whether Options.Skip leaves a record out.
+func (t *Table) skips(r *record) (skipped bool) {
+	for i, skip := range t.options.Skip {
+		if slices.ContainsFunc(r.labels, func(l Label) bool {
+			return plainSpaces(l.Text) == plainSpaces(skip.Text) && strings.EqualFold(plainSpaces(l.Column), skip.Column)
+		}) {
+			t.skipped[i]++
+			skipped = true
+		}
+	}
+	return skipped
+}
+
+// checkSkipped returns an error if a label of Options.Skip is in no row, because it is then misspelled.
+func (t *Table) checkSkipped() error {
+	for i, skip := range t.options.Skip {
+		if t.skipped[i] == 0 {
+			return fmt.Errorf("%s matches no row; write the column and the cell as the file does, or leave the flag out", skip.flag())
+		}
+		t.notef("rows that %s leaves out: %d", skip.flag(), t.skipped[i])
+	}
+	return nil
+}
+
+// labelIndex remembers the texts in the columns that an import ignores. It stores each text only once.
+type labelIndex struct {
+	numbers map[Label]int32
+	labels  []Label
+	ofLine  [][]int32
+}
+
+func (x *labelIndex) add(r *record, options *Options) {
+	var numbers []int32
+	for _, l := range r.labels {
+		if l.Text != "" && !strings.ContainsFunc(l.Text, unicode.IsLetter) || l.Column == "" || options.columnOf(l.Column) >= 0 {
+			continue
+		}
+		number, known := x.numbers[l]
+		if !known {
+			number = int32(len(x.labels))
+			x.numbers[l], x.labels = number, append(x.labels, l)
+		}
+		numbers = append(numbers, number)
+	}
+	for len(x.ofLine) < r.Line {
+		x.ofLine = append(x.ofLine, nil)
+	}
+	x.ofLine = append(x.ofLine, numbers)
+}
+
+// checkTotals returns an error if one label marks rows that are the sum of the other rows of their
+// counter. Small counts do that by chance, as 2, 2 and 4 do. So the label must do it for several counters,
+// for most counters that have it, and not just for a handful in a large file.
+func (x *labelIndex) checkTotals(sorted []Row) error {
+	type part struct{ sum, rows int64 }
+	present, matched, counters := make([]int, len(x.labels)), make([]int, len(x.labels)), 0
+	for rows := range runs(sorted, sameCounter) {
+		if len(rows) < 3 {
+			continue
+		}
+		counters++
+		var all part
+		marked := map[int32]part{}
+		for _, row := range rows {
+			all = part{all.sum + row.Value, all.rows + 1}
+			for _, number := range x.ofLine[row.Line] {
+				marked[number] = part{marked[number].sum + row.Value, marked[number].rows + 1}
+			}
+		}
+		for number, p := range marked {
+			if p.sum == 0 && all.sum == 0 { // it says nothing
+				continue
+			}
+			if present[number]++; 2*p.sum == all.sum && 2*p.rows < all.rows {
+				matched[number]++
+			}
+		}
+	}
+	best := -1
+	for number, n := range matched {
+		if n >= 2 && 4*n > 3*present[number] && n >= min(10, counters/10) &&
+			(best < 0 || n > matched[best] || n == matched[best] && x.labels[best].Text == "") {
+			best = number
+		}
+	}
+	if best < 0 {
+		return nil
+	}
+	return fmt.Errorf("for %d counters, the rows with %q in the column %q are the sum of the other rows, so --add-up would count everything twice; "+
+		"pass %s, or remove that column if these rows are no totals", matched[best], x.labels[best].Text, x.labels[best].Column, x.labels[best].flag())
+}
+
+// columnSum adds up the counts that one column gives to one key.
+type columnSum struct {
+	sum, largest float64
+	rows         int
+	label        Label    // of the largest row
+	at           position // of the largest row
+}
+
+// sumName names a columnSum. The key is "" if all rows are in one group.
+type sumName struct {
+	column int
+	key    string
+}
+
+// columnSumsMax limits the memory for a file with very many keys.
+const columnSumsMax = 1000
+
+var likeTotal = regexp.MustCompile(`(?i)^(grand )?totals?:?$`)
+
+// addToSum records a count of a Layout, for noteTotals.
+func (t *Table) addToSum(c counterColumn, r *record, row *Row) {
+	l := t.options.Layout
+	name, telling := sumName{c.column, row.Key}, l.user // the column that tells the rows apart
+	if len(l.group.columns) > 0 {
+		telling = l.group.columns[len(l.group.columns)-1]
+	} else if len(c.key.columns) > 0 {
+		name.key, telling = "", c.key.columns[0]
+	}
+	s, known := t.sums[name]
+	if !known && len(t.sums) == columnSumsMax {
+		return
+	}
+	if value := float64(row.Value); value > s.largest {
+		s.largest, s.label, s.at = value, Label{l.columns[telling].name, r.cells[telling]}, row.position
+	}
+	s.sum, s.rows = s.sum+float64(row.Value), s.rows+1
+	t.sums[name] = s
+}
+
+// noteTotals tells the user of a row that is about the sum of all others, or that is called a total.
+// Such a row has counters of its own, so it makes no other value wrong.
+func (t *Table) noteTotals() {
+	var first columnSum
+	for _, s := range t.sums {
+		isSum := s.rows > 2 && math.Abs(s.sum-2*s.largest) < s.largest/20
+		if (isSum || likeTotal.MatchString(s.label.Text)) && (first.rows == 0 || cmp.Or(s.at.Line-first.at.Line, strings.Compare(s.label.Column, first.label.Column)) < 0) {
+			first = s
+		}
+	}
+	if first.rows > 0 {
+		t.notef("%s looks like the total of the other rows; it is imported like them, so pass %s if it should have no counters", first.at.text(), first.label.flag())
+	}
+}
