@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"fmt"
+	"math"
 	"net/url"
 	"strings"
 	"testing"
@@ -17,9 +18,19 @@ import (
 	"tally/server"
 )
 
-// newAPIWithHistory is like newAPI, but its timelines succeed. They show no changes.
+// likeOfBob is a history with one change, a minute ago.
+type likeOfBob struct{ backendtest.QuietHistory }
+
+func (likeOfBob) Seek(time.Time) (uint64, error) { return 0, nil }
+
+func (likeOfBob) Read(uint64, string) ([]counter.Event, uint64, error) {
+	at := time.Now().Add(-time.Minute).UnixMilli()
+	return []counter.Event{{Revision: 1, TimeMs: at, Kind: counter.Increase, Group: "g", Key: "likes", Value: 1, Delta: 1, User: "bob", Contributor: "bob"}}, math.MaxUint64, nil
+}
+
+// newAPIWithHistory is like newAPI, with the history likeOfBob.
 func newAPIWithHistory(t *testing.T, adjust ...func(*httpapi.Config)) *api {
-	hub := watch.Open(watch.Config{Encode: httpapi.EncodeEvents, History: backendtest.QuietHistory{}})
+	hub := watch.Open(watch.Config{Encode: httpapi.EncodeEvents, History: likeOfBob{}})
 	t.Cleanup(hub.Close)
 	a := newAPIWith(t, service.Config{Hub: hub}, adjust...)
 	hub.Restored(a.backend.machine.AppliedIndex())
@@ -55,6 +66,17 @@ func TestTimeline(t *testing.T) {
 			`"open":{"start":null,"peak":null,"points":[]},` +
 			`"quiet":{"start":"7","peak":"7","points":[{"time":"2000-01-01T00:01:00.000Z","value":"7","high":"7","added":"0","removed":"0"}]}},"changeCount":0}`)
 	})
+}
+
+func TestTimelineNamesUsersOnlyWithThePermission(t *testing.T) {
+	a := newAPIWithHistory(t, withTokens(t))
+	a.backend.give("g", map[string]int64{"likes": 1})
+	for names, may := range map[int][]identity.Verb{0: {identity.Read, identity.Watch}, 2: {identity.Read, identity.Watch, identity.Contributors}} {
+		got := a.do("GET", "/v1/groups/g/timeline?since=1h&changes=1", "", "Authorization", restricted(t, nil, may))
+		if !strings.Contains(got.body, `"type":"increase"`) || strings.Count(got.body, "bob") != names {
+			t.Errorf("with the permissions %v, got %s", may, got.body)
+		}
+	}
 }
 
 func TestTimelineRefusesBadParameters(t *testing.T) {

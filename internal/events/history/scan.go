@@ -9,8 +9,12 @@ import (
 	"tally/internal/events/packed"
 )
 
-// scanBlocksMax is how many blocks one Scan reads, which takes about half a millisecond.
-const scanBlocksMax = 16
+// One Scan reads up to scanBlocksMax blocks, and ends early when they have scanBytes. That takes about
+// half a millisecond.
+const (
+	scanBlocksMax = 16
+	scanBytes     = 256 << 10
+)
 
 // scanBuffers holds decompressed blocks. Without it, a scan would make gigabytes of garbage.
 var scanBuffers = sync.Pool{New: func() any { return new([]byte) }}
@@ -25,24 +29,33 @@ func (h *History) Scan(position uint64, visit func(packed.Block)) {
 	if !s.covers(revision, position) || s.checkKept(revision, position) != nil {
 		return
 	}
+	size := 0
+	next := func(b block) (more bool) {
+		visit(packed.Block{Events: b.events, Revision: b.end[revision], TimeMs: int64(b.end[timeMs])})
+		size += len(b.events)
+		return size < scanBytes
+	}
 	if s.blocks == nil {
-		h.scanFile(s, position, visit)
+		h.scanFile(s, position, next)
 		return
 	}
 	blocks := s.blocks[slices.IndexFunc(s.blocks, func(b block) bool { return b.end[revision] > position }):]
 	for _, b := range blocks[:min(len(blocks), scanBlocksMax)] {
-		visit(packed.Block{Events: b.events, Revision: b.end[revision], TimeMs: int64(b.end[timeMs])})
+		if !next(b) {
+			return
+		}
 	}
 }
 
-func (h *History) scanFile(s *segment, position uint64, visit func(packed.Block)) {
+func (h *History) scanFile(s *segment, position uint64, next func(block) (more bool)) {
 	extents, err := h.readHeader(s)
 	if err != nil {
 		return
 	}
 	extents = extents[slices.IndexFunc(extents, func(e extent) bool { return e.end[revision] > position }):]
-	extents = extents[:min(len(extents), scanBlocksMax)]
-	start, last := extents[0].offset, extents[len(extents)-1]
+	start := extents[0].offset
+	extents = slices.DeleteFunc(extents[:min(len(extents), scanBlocksMax)], func(e extent) bool { return e.offset-start >= scanBytes })
+	last := extents[len(extents)-1]
 	length := last.offset + last.length - start
 	frames, err := h.config.Files.Read(s.file, start, length)
 	if err != nil || int64(len(frames)) != length {
@@ -55,10 +68,9 @@ func (h *History) scanFile(s *segment, position uint64, visit func(packed.Block)
 		if checksum(frame) != e.checksum {
 			return
 		}
-		if *buffer, err = h.decoder.DecodeAll(frame, (*buffer)[:0]); err != nil {
+		if *buffer, err = h.decoder.DecodeAll(frame, (*buffer)[:0]); err != nil || !next(block{e.end, *buffer}) {
 			return
 		}
-		visit(packed.Block{Events: *buffer, Revision: e.end[revision], TimeMs: int64(e.end[timeMs])})
 	}
 }
 

@@ -1,7 +1,8 @@
 // Package timeline computes the past of a group from the history, when a caller asks for it.
 //
 // A timeline only reads. It is exactly what a consumer of the change feed would compute, or an error
-// if events are missing. It has no replicated state, and adds no work to a write.
+// if events are missing. It has no replicated state, and adds no work to a write. Points in the state
+// machine would triple that work, and a bug in them could stop every node.
 //
 // # Folds
 //
@@ -16,10 +17,12 @@
 // waiting request has a position in the history. One goroutine, which exists only while there are
 // requests, reads a few blocks at a time, and passes them to every request whose position is in them.
 //
-// The goroutine usually reads for the request that is furthest behind. That request catches up with
-// the others, and from then on they share one scan. Every fourth read is for the request that is
-// closest to its end, so that a short range does not wait for a long one.
+// The goroutine works in sweeps. A sweep is for the requests that wait when it begins, or that arrive
+// just after that. It always reads for the one that is furthest behind, which therefore catches up with
+// the others. A later request shares the sweep if that has yet to pass its position, and otherwise waits
+// for the next sweep. So no request waits for more than two, however many arrive. Every fourth read is
+// for the request that is closest to its end, so that a short range does not wait for a long one.
 //
-// While the node applies writes, the goroutine pauses between reads, and uses at most a quarter of
-// one CPU. If it panics, its requests fail, and the node is not affected.
+// While the node applies writes, the goroutine pauses between reads, and uses a quarter of one CPU, or
+// half if a request is in danger of timing out. If it panics, only its requests fail.
 package timeline

@@ -5,6 +5,9 @@ import "time"
 const (
 	// pauseFactor makes a pause three times as long as the work before it.
 	pauseFactor = 3
+	// hurryAfter is the wait of a request from which a pause is only as long as the work. A request that
+	// timed out would be repeated, so its scan would cost the writes more in the end.
+	hurryAfter = 20 * time.Second
 	// pauseMin is the shortest pause, because timers are not exact below it. Shorter ones are added up.
 	pauseMin = time.Millisecond
 	// pauseMax limits the pause after a read that has mostly waited for the disk or for another node.
@@ -24,15 +27,19 @@ type pace struct {
 	owed     time.Duration
 }
 
-// after pauses after some work, if the node is applying writes.
-func (p *pace) after(work time.Duration) {
+// after pauses after some work, if the node is applying writes. waited is the age of the oldest request.
+func (p *pace) after(work, waited time.Duration) {
 	if revision := p.published(); revision != p.revision {
 		p.revision, p.changed = revision, time.Now()
 	}
 	if time.Since(p.changed) >= quietAfter {
 		return
 	}
-	if p.owed = min(p.owed+pauseFactor*work, pauseMax); p.owed >= pauseMin {
+	pause := pauseFactor * work
+	if waited >= hurryAfter {
+		pause = work
+	}
+	if p.owed = min(p.owed+pause, pauseMax); p.owed >= pauseMin {
 		began := time.Now()
 		time.Sleep(p.owed)
 		p.owed = max(p.owed-time.Since(began), -pauseMin) // a late timer shortens the next pause

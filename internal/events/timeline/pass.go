@@ -5,20 +5,26 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"tally/internal/encoding/wire"
 	"tally/internal/events/packed"
 )
 
-// shortestEvery is how often a read is for the job that is closest to its end.
-const shortestEvery = 4
+const (
+	// shortestEvery is how often a read is for the job that is closest to its end.
+	shortestEvery = 4
+	// gatherTime is how long after its start a sweep goes back for new jobs.
+	gatherTime = 2 * time.Second
+)
 
 // A pass moves jobs through the history, and lets them share its reads.
 type pass struct {
 	history History
-	jobs    []*job
+	jobs    []*job // oldest first
 	byGroup map[string][]*job
 	reads   int
+	swept   time.Time // when the current sweep began
 }
 
 func (p *pass) add(jobs []*job) {
@@ -84,7 +90,26 @@ func (p *pass) choose() *job {
 	if p.reads++; p.reads%shortestEvery == 0 {
 		return slices.MinFunc(p.jobs, func(a, b *job) int { return cmp.Compare(a.last-a.position, b.last-b.position) })
 	}
-	return slices.MinFunc(p.jobs, func(a, b *job) int { return cmp.Compare(a.position, b.position) })
+	if !p.isInSweep(p.jobs[0]) {
+		p.swept = time.Now()
+	}
+	last := p.jobs[0]
+	for _, j := range p.jobs {
+		if j.position < last.position && p.isInSweep(j) {
+			last = j
+		}
+	}
+	return last
+}
+
+func (p *pass) isInSweep(j *job) bool { return j.arrived.Before(p.swept.Add(gatherTime)) }
+
+// longestWait returns the age of the oldest job.
+func (p *pass) longestWait() time.Duration {
+	if len(p.jobs) == 0 {
+		return 0
+	}
+	return time.Since(p.jobs[0].arrived)
 }
 
 // feed adds the events of a block to the jobs that lack no event up to the revision from.

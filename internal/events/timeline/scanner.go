@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"time"
 
@@ -38,6 +39,7 @@ type Scanner struct {
 type job struct {
 	fold
 	ctx      context.Context
+	arrived  time.Time
 	position uint64 // the fold has all events up to this revision
 	last     uint64 // no later revision concerns the fold
 	done     chan error
@@ -74,7 +76,7 @@ func (s *Scanner) Timeline(ctx context.Context, r Request) (counter.Timeline, er
 // await hands a job to the goroutine, and waits for its end. It does not wait for a disk that hangs.
 func (s *Scanner) await(j *job) error {
 	s.mu.Lock()
-	s.arrived = append(s.arrived, j)
+	j.arrived, s.arrived = time.Now(), append(s.arrived, j)
 	if !s.running {
 		s.running = true
 		go s.run()
@@ -84,6 +86,9 @@ func (s *Scanner) await(j *job) error {
 	case err := <-j.done:
 		return err
 	case <-j.ctx.Done():
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.arrived = slices.DeleteFunc(s.arrived, func(other *job) bool { return other == j })
 		return retryLater("this node could not read all changes since %s in time; choose a later since, or try another node", counter.TimeText(j.SinceMs))
 	}
 }
@@ -95,7 +100,7 @@ func (s *Scanner) run() {
 	for s.admit(&p) {
 		began := time.Now()
 		advance(&p)
-		pace.after(time.Since(began))
+		pace.after(time.Since(began), p.longestWait())
 	}
 }
 
