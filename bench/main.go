@@ -95,6 +95,7 @@ func main() {
 	}
 	root.AddCommand(peers, redis, scripts, failover, filled, start, pauses, ranks, entries, imports, audience, history, archive, surgeCommand(), roomCommand(), distanceCommand(),
 		b.quotasCommand(),
+		b.timelineCommand(),
 		b.command("week", "What does an archive with a whole week cost a new leader and a restore?", b.week),
 		b.command("presence", "How many bytes does presence add to the archive?", b.presence),
 		b.command("watch", "How soon do changes reach 10,000 clients, and what do these clients cost?", b.watch),

@@ -58,7 +58,7 @@ func rules() []rule {
 		{"jepsen-lite/internal/sim", node + " server testkit jepsen-lite"},
 		{"jepsen-lite", "modules raft counter system/certs fsm launch testkit"},
 		{"examples", "counter client"},
-		{"bench", "modules counter system/certs access/identity client launch testkit"},
+		{"bench", "modules counter system/certs events/history access/identity client launch testkit"},
 	}
 }
 
