@@ -25,6 +25,7 @@ type call struct {
 	ownKey   bool // the client created the key, so it may replace it if nothing was changed
 
 	indefinite bool // an attempt may have changed something, in this call or an earlier one with the same key
+	doubted    bool // an attempt of this call may have changed something
 	timedOut   bool // an attempt was sent, and got no response in time
 	refusals   int  // permanent refusals since indefinite was set
 	keys       int  // number of keys created
@@ -172,7 +173,7 @@ func (c *call) judge(ctx context.Context, f *failure) (ended bool, _ error) {
 	c.record(ctx, f)
 	switch {
 	case !f.definite:
-		c.indefinite = true
+		c.indefinite, c.doubted = true, true
 		if !c.keyed && !c.request.repeatable { // a retry could apply the change twice
 			return true, c.unknown(ctx)
 		}
@@ -183,6 +184,9 @@ func (c *call) judge(ctx context.Context, f *failure) (ended bool, _ error) {
 		return false, nil
 	case f.refusal.Code == counter.IdempotencyKeyExpired:
 		return c.renew(ctx, f.refusal)
+	case f.refusal.Code == counter.IdempotencyKeyReused && c.doubted:
+		// Nodes add the options of a rule to a request, so after a reload a retry can differ from its first attempt.
+		return true, withCause(ctx, counter.Errorf(counter.OutcomeUnknown, "the change may have been made, and its retry has failed with %s; read before you make it again", f.refusal.Code).WithParam(keyHeader))
 	case f.refusal.Code == counter.RateLimited:
 		c.notBefore = time.Now().Add(max(f.refusal.RetryAfter, backoffMin))
 		return false, nil

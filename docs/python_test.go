@@ -98,7 +98,7 @@ tally.set("t", "k", 1, ttl_if_none=timedelta(days=3000))
 assert abs(expiry() - now - timedelta(days=3000)) < timedelta(hours=1)
 assert tally.decrease("t", "k", min=0, ttl=now + timedelta(days=1), idempotency_key="mine") == 0
 assert expiry() == now + timedelta(days=1, microseconds=-456)
-test.assertRaisesRegex(Refused, "idempotency_key_reused", tally.decrease, "t", "k", idempotency_key="mine")
+test.assertRaisesRegex(OutcomeUnknown, "idempotency_key_reused", tally.decrease, "t", "k", idempotency_key="mine")
 test.assertRaisesRegex(Refused, "out_of_bounds", tally.decrease, "t", "k", min=0)
 test.assertRaisesRegex(Refused, "out_of_bounds", tally.increase, "t", "k", max=0)
 

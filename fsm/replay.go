@@ -270,7 +270,7 @@ func (r *reader) counterCount() int {
 // reused returns the refusal for a key that belongs to another request.
 func reused(timeMs int64) *counter.Error {
 	return keyRefusal(counter.IdempotencyKeyReused, timeMs,
-		"the idempotency key belongs to an earlier, different request; nothing was changed; if this is a retry, send it unchanged and to the same route as the first attempt; otherwise use a new key")
+		"the idempotency key belongs to an earlier, different request, so this attempt has changed nothing; if this is a retry, its first attempt may have been applied, so send it unchanged and to the same route, or read the counters; otherwise use a new key")
 }
 
 // expired returns the refusal for a key that may have been evicted.

@@ -86,13 +86,13 @@ func explain(err error, interrupted bool) explanation {
 		return explanation{code: int(code)}
 	case errors.Is(err, counter.OutcomeUnknown) && errors.As(err, new(clusterError)):
 		return explanation{text, "Find out whether the change to the cluster was made: tally status", exitUnknown}
-	case errors.Is(err, counter.OutcomeUnknown) && errors.As(err, &refusal) && refusal.Param != "": // the key has expired, and the text says what to do
+	case errors.Is(err, counter.OutcomeUnknown) && errors.As(err, &refusal) && refusal.Param != "": // the key is of no more use, and the text says what to do
 		return explanation{text, "", exitUnknown}
 	case errors.Is(err, counter.OutcomeUnknown) && !errors.As(err, new(keyedError)):
 		return explanation{text, "", exitUnknown}
 	case errors.Is(err, counter.OutcomeUnknown):
 		return explanation{text, "Repeat the command with --idempotency-key and that key; the change is applied only once.", exitUnknown}
-	case errors.Is(err, counter.IdempotencyKeyExpired):
+	case errors.Is(err, counter.IdempotencyKeyExpired), errors.Is(err, counter.IdempotencyKeyReused):
 		return explanation{text, "Read the counters first. If the change was not made, repeat it without that key.", exitUnknown}
 	case errors.Is(err, server.ErrUnfinished):
 		return explanation{text, "Fix the cause and start the node, which then finishes moving the files into place in its data directory. Then check its members: tally status", exitUnknown}

@@ -100,8 +100,8 @@ export class TallyError extends /** @type {new (message: string, options?: Error
   }
 
   /**
-   * The error of a call whose outcome stays unknown because its key has expired. It is not
-   * outcome_unknown, because callers retry that.
+   * The error of a call whose outcome stays unknown because its key has expired, or because the cluster
+   * takes its retry for another request. It is not outcome_unknown, because callers retry that.
    *
    * @param {TallyError} last the refusal of the key
    * @param {string} idempotencyKey

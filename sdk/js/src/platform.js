@@ -3,7 +3,7 @@
 //
 // Globals are looked up at each use, because programs install polyfills and fake clocks late.
 
-import { nodeWebSocketClass } from './runtime.js'
+import { inServerRuntime, nodeWebSocketClass } from './runtime.js'
 
 export { currentOwner, globalFetch, inNextServer, inServerRuntime, inWorkers, mayResend, newAsyncContext, newWorkSet } from './runtime.js'
 
@@ -38,6 +38,8 @@ export function pageLocation() {
 
 /** @returns {Pick<Storage, 'getItem' | 'setItem' | 'removeItem'>} keeps a few values across visits; throws if there is none */
 export function storage() {
+  // A server has no visitor of its own, and Node.js warns when its localStorage is read.
+  if (!inPage() && inServerRuntime()) throw new Error('a server has no storage')
   return localStorage
 }
 

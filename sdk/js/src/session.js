@@ -57,7 +57,7 @@ export class Session {
    * @param {import('../types/index.d.ts').CreateOptions} options
    * @param {import('./transport/endpoints.js').Download} [download] missing in /tally.js, whose responses are small
    */
-  constructor({ endpoints, baseURL, userID, token, guest = false, timeout: givenMs, attemptTimeout, watch, fetch }, download) {
+  constructor({ endpoints, baseURL, userID, token, guest = false, storage, timeout: givenMs, attemptTimeout, watch, fetch }, download) {
     const timeout = givenMs === undefined ? TIMEOUT_MS : givenMs
     const strictTimeout = attemptTimeout !== undefined
     const attemptMs = strictTimeout ? attemptTimeout : ATTEMPT_MS
@@ -75,7 +75,7 @@ export class Session {
       customFetch: fetch !== undefined,
     })
     this.caller = new Caller(this.endpoints, this.clock, attemptMs, (identity) => this.#refused(identity))
-    this.credentials = this.#identify({ userID, token, guest: guest ? new Guest(this.caller, this.endpoints, timeout) : undefined })
+    this.credentials = this.#identify({ userID, token, guest: guest ? new Guest(this.caller, this.endpoints, timeout, storage) : undefined })
     this.#last = this.credentials.current
     this.#leavePage = followPage({
       hide: () => this.#hide(),

@@ -41,6 +41,8 @@ export class Cluster {
   /** Groups that no rule allows. Another rule limits the operations on "claps" in one request. */
   forbidden = ['secret']
   limited = true
+  /** What the rules add to each request. A change makes retries differ from their first attempts. */
+  ruleOptions = ''
   /** Whether a key that was refused for being ahead stays refused, as from cluster level 9 on. */
   spendsKeys = true
   /** @type {Set<string>} */
@@ -71,7 +73,7 @@ export class Cluster {
     const isAhead = -ageMs > KEY_AHEAD_MAX_MS
     if (isAhead && this.spendsKeys && -ageMs <= KEY_AHEAD_MAX_MS + KEY_AGE_MAX_MS) this.#spent.add(sub + key)
     if (ageMs >= KEY_AGE_MAX_MS || isAhead || this.#spent.has(sub + key)) return problem('idempotency_key_expired', 422, { revision: 1, serverTimeMs: nowMs })
-    const request = `${path} ${headers['If-Match']} ${body}`
+    const request = `${this.ruleOptions} ${path} ${headers['If-Match']} ${body}`
     const first = this.#keys.get(sub + key)
     if (first) return first.request === request ? first.answer : problem('idempotency_key_reused', 422, { revision: 1 })
     return this.#withinLimit(sub, nowMs, () => {
@@ -194,7 +196,7 @@ export class Browser {
   }
 
   /** @param {Tab} tab knows its user after loading or signing in, and needs the network to ask again */
-  #token(tab) {
+  async #token(tab) {
     if (!this.online && tab.answered === tab.user) throw new TypeError('Failed to fetch')
     tab.answered = tab.user
     return tab.user && tokenWith({ sub: tab.user })

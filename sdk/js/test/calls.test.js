@@ -143,6 +143,13 @@ test('a call that goes on is never ended by what a later attempt meets', async (
   assert.deepEqual([...new Set(node.keys)], ['k'])
 })
 
+test('a key that is taken leaves the outcome of an earlier attempt open', async (t) => {
+  const node = await FakeNode.start(t, [reset], problem('idempotency_key_reused', { status: 422, revision: 9 }))
+  for (const options of [increase, { ...increase, idempotencyKey: 'k' }]) {
+    await assert.rejects(client(node).increaseGroupCounter(options), { reason: 'idempotency_key_reused', definite: false })
+  }
+})
+
 test('a call whose attempts certainly did nothing ends with the last of them', async (t) => {
   const node = await FakeNode.start(t, [noLeader], noLeaderForLong)
   await assert.rejects(client(node).increaseGroupCounter({ ...increase, timeout: 2000 }), { reason: 'no_leader', code: 10002, definite: true })

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from '../src/index.js'
 import { FakeNode, json, problem, reset, silence, until } from './fakenode.js'
-import { inApp } from './page.js'
+import { asAppGuest, inApp } from './page.js'
 
 /** @typedef {import('./fakenode.js').Answer} Answer */
 
@@ -178,7 +178,7 @@ test('presence leaves the stream when its live query ends', async (t) => {
 test('a part with mine moves to the guest', async (t) => {
   inApp(t)
   const node = await FakeNode.start(t, [], reading)
-  const tally = client(t, node, { guest: true })
+  const tally = client(t, node, asAppGuest())
   const { results } = await tally.query([{ group: '5', mine: true }])
   assert.deepEqual(results[0].contributions, { n: { value: 0, counter: 5, contributors: 0 } })
   /** @type {unknown[]} */

@@ -52,6 +52,37 @@ describe('a token function', () => {
     assert.deepEqual([calls, new Set(bearers(node)).size, tally.user], [[1, 1, 2], 2, 'ann'])
   })
 
+  test('that returns a string names the user of each call, even of calls that begin together', async (t) => {
+    const node = await FakeNode.start(t, [], counted)
+    const [ann, bob] = [tokenWith({ sub: 'ann' }), tokenWith({ sub: 'bob' })]
+    /** @type {string | undefined} */
+    let current = ann
+    const tally = client(t, node, { token: () => current })
+    await tally.get('g')
+    current = bob
+    await tally.get('g')
+    assert.deepEqual([bearers(node), tally.user], [[ann, bob], 'bob'])
+
+    const tokens = [ann, undefined, bob, ann]
+    await Promise.all(tokens.map((token, i) => {
+      current = token
+      return tally.increase('g', 'a', { value: i })
+    }))
+    const sent = node.received.slice(2).map(({ body }, i) => [Number(body.counters.a), bearers(node)[2 + i]])
+    assert.deepEqual(sent.sort(), [...tokens.entries()])
+  })
+
+  test('that returns a string, and then throws, does not leave its last user signed in', async (t) => {
+    const node = await FakeNode.start(t, [], counted)
+    /** @type {any} */
+    let session = { token: tokenWith({ sub: 'ann' }) }
+    const tally = client(t, node, { token: () => session.token })
+    await tally.get('g')
+    session = null
+    await assert.rejects(tally.get('g'), { reason: 'unauthenticated', definite: true })
+    assert.equal(node.received.length, 1)
+  })
+
   test('is called after a refusal, and the change keeps its key', async (t) => {
     const node = await FakeNode.start(t, [reset, refused, counted])
     const tally = client(t, node, { token: numbered() })
@@ -99,7 +130,7 @@ describe('a token function', () => {
       (request, response) => stream({ cursor: 'c2', events: [] })(request, (open = response)),
     ], silence)
     let calls = 0
-    client(t, node, { token: () => (open && ++calls ? later : soon) }).watch('g', () => {}, assert.fail)
+    client(t, node, { token: async () => (open && ++calls ? later : soon) }).watch('g', () => {}, assert.fail)
     await until(() => calls === 1)
     open?.end(`event: expired\ndata: ${JSON.stringify({ type: 'urn:tally:error:unauthenticated', code: 'unauthenticated', status: 401 })}\n\n`)
     await until(() => node.received.length === 3)
@@ -165,13 +196,18 @@ test('a fixed token that expires is reported to every kind of watch, and they co
 })
 
 describe('a guest', () => {
+  /** @type {(t: import('node:test').TestContext, get: () => unknown) => void} */
+  function defineStorage(t, get) {
+    const original = Object.getOwnPropertyDescriptor(globalThis, 'localStorage')
+    Object.defineProperty(globalThis, 'localStorage', { get, configurable: true })
+    t.after(() => (original ? Object.defineProperty(globalThis, 'localStorage', original) : Reflect.deleteProperty(globalThis, 'localStorage')))
+  }
+
   /** Gives the process a localStorage. @param {import('node:test').TestContext} t */
   function withStorage(t) {
     const items = new Map()
     const value = { getItem: (/** @type {string} */ key) => items.get(key) ?? null, setItem: items.set.bind(items), removeItem: items.delete.bind(items) }
-    const original = Object.getOwnPropertyDescriptor(globalThis, 'localStorage')
-    Object.defineProperty(globalThis, 'localStorage', { value, configurable: true })
-    t.after(() => (original ? Object.defineProperty(globalThis, 'localStorage', original) : Reflect.deleteProperty(globalThis, 'localStorage')))
+    defineStorage(t, () => value)
     return items
   }
 
@@ -189,13 +225,37 @@ describe('a guest', () => {
     })
   }
 
-  test('is created by the first change, not by a read, also without storage', async (t) => {
+  test('is created by the first change, not by a read', async (t) => {
+    withStorage(t)
     const node = await startNode(t)
     const tally = client(t, node, { guest: true })
     assert.deepEqual([await tally.contribution('g', 'a'), tally.user], [{ value: 0, counter: 6, contributors: 0 }, undefined])
     await Promise.all([tally.contribute('g', 'a'), tally.contribute('g', 'a')])
     assert.deepEqual(node.received.slice(0, 2).map(({ url }) => url), ['/v1/groups/g/counters?key=a&int64=string', '/v1/guests'])
     assert.deepEqual([tally.user, [...new Set(bearers(node).slice(2))], node.received[2].body.operations[0].user], ['g1', ['g1.0'], 'g1'])
+  })
+
+  test('of an app lives in the storage that the app gives, and does not write without one', async (t) => {
+    const node = await startNode(t)
+    defineStorage(t, () => undefined)
+    const bare = client(t, node, { guest: true })
+    assert.deepEqual(await bare.get('g'), { a: 6 })
+    await assert.rejects(bare.contribute('g', 'a'), { reason: 'invalid_user', definite: true, message: /option storage/ })
+
+    const items = new Map()
+    const storage = {
+      getItem: async (/** @type {string} */ key) => items.get(key) ?? null,
+      setItem: async (/** @type {string} */ key, /** @type {string} */ text) => void items.set(key, text),
+      removeItem: async (/** @type {string} */ key) => void items.delete(key),
+    }
+    const broken = () => Promise.reject(new Error('the disk is full'))
+    await assert.rejects(client(t, node, { guest: true, storage: { ...storage, setItem: broken } }).contribute('g', 'a'), { definite: true, message: /disk is full/ })
+    for (let launch = 0; launch < 3; launch++) await client(t, node, { guest: true, storage }).contribute('g', 'a')
+    const blind = client(t, node, { guest: true, storage: { ...storage, getItem: broken } })
+    assert.deepEqual(await blind.get('g'), { a: 6 })
+    await assert.rejects(blind.contribute('g', 'a'), { definite: true, message: /disk is full/ })
+    assert.deepEqual(node.received.flatMap(({ body }) => body?.operations[0].user ?? []), ['g2', 'g2', 'g2'])
+    assert.throws(() => connect(node.url, { guest: true, storage: /** @type {any} */ (items) }), TypeError)
   })
 
   test('is shared by clients that begin together, and by later visits, which renew it', async (t) => {
@@ -230,6 +290,7 @@ describe('a guest', () => {
   })
 
   test('gives way to the token of a user who signs in', async (t) => {
+    withStorage(t)
     const node = await startNode(t)
     /** @type {string | null} */
     let token = null
@@ -240,8 +301,9 @@ describe('a guest', () => {
     assert.deepEqual(node.received.slice(1).map(({ body }) => body.operations[0].user), ['g1', 'ann'])
   })
 
-  test('reads on a server, but does not write there, even if it is stored', async (t) => {
-    const items = withStorage(t)
+  test('reads on a server, but neither writes there nor touches localStorage', async (t) => {
+    const getStorage = t.mock.fn()
+    defineStorage(t, getStorage)
     const node = await startNode(t)
     delete process.versions.electron
     const refusal = { reason: 'invalid_user', definite: true, message: /on a server/ }
@@ -251,15 +313,16 @@ describe('a guest', () => {
     assert.deepEqual(await tally.get('g'), { a: 6 })
     await assert.rejects(tally.contribute('g', 'a'), refusal)
     await assert.rejects(tally.increaseGroupCounter({ groupID: 'g', key: 'a', value: 1 }), refusal)
-    items.set(`tally-guest ${node.url}`, JSON.stringify({ user: 'g7', token: 'g7.0', dueMs: Date.now() + 3_600_000 }))
     await assert.rejects(client(t, node, { guest: true }).batch([{ op: 'increase', group: 'g', key: 'a' }]), refusal)
     token = tokenWith({ sub: 'ann' })
     await tally.contribute('g', 'a')
     assert.deepEqual(node.received.map(({ body }) => body?.operations[0].user), [undefined, 'ann'])
+    assert.equal(getStorage.mock.callCount(), 0)
   })
 
   test('that cannot be had ends the change, and the error says why', async (t) => {
     inApp(t)
+    withStorage(t)
     const node = await FakeNode.start(t, [problem('route_not_found', { status: 404 }), problem('rate_limited', { status: 429, retryAfter: 600 })])
     const tally = client(t, node, { guest: true })
     await assert.rejects(tally.increase('g', 'a'), { definite: true, message: /--guest-secret-file/ })

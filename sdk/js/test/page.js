@@ -10,6 +10,12 @@ export function inApp(t) {
   t.after(() => delete process.versions.electron)
 }
 
+/** Returns the options of a guest in an app that has a storage of its own. */
+export function asAppGuest() {
+  const items = new Map()
+  return { guest: true, storage: { getItem: items.get.bind(items), setItem: items.set.bind(items), removeItem: items.delete.bind(items) } }
+}
+
 /**
  * Gives the process a document, a localStorage and the events of a page.
  *

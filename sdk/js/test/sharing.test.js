@@ -313,7 +313,7 @@ test('a custom fetch sees each attempt in the async context of its call, unless 
   t.after(() => context.disable())
   /** @type {unknown[]} */
   const asked = []
-  const token = () => `token${asked.push(context.getStore())}`
+  const token = async () => `token${asked.push(context.getStore())}`
   const { tally, node, all, values } = start(t, { share: undefined, token })
   /** @type {string[]} */
   const seen = []

@@ -50,7 +50,7 @@ test('a new token needs no new socket and no new subscription', async (t) => {
   const { cluster, network, start, current } = prepare(t)
   /** @type {string[]} */
   const tokens = []
-  const token = () => {
+  const token = async () => {
     const iat = Math.floor(Date.now() / 1000)
     const next = tokenWith({ sub: 'ann', iat, exp: iat + 60 })
     setTimeout(() => cluster.expire(next), 60_000)

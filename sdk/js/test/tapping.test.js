@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { QUEUED } from '../src/pagequeue/queued.js'
 import { Unseen } from '../src/unseen.js'
 import { Browser, problem } from './browser.js'
-import { byTier, chanceOf } from './fakenode.js'
+import { byTier, chanceOf, tokenWith } from './fakenode.js'
 
 const TAP_MS = 500
 
@@ -246,4 +246,32 @@ inBrowser("a tab shows an increase that it sends again after another tab's has o
   await browser.pass(2000)
   assert.equal(browser.cluster.log.length, 1)
   assert.equal(unseen.sum, 1n)
+})
+
+for (const taps of [1, 5]) {
+  inBrowser(`${taps} taps count once, and have no definite error, if the rules change before their retry`, async (browser) => {
+    const tab = await browser.open('ann')
+    browser.fate = () => ({ lost: true })
+    const calls = /** @type {Promise<any>[]} */ ([])
+    await browser.within(tab, () => calls.push(...Array.from({ length: taps }, () => tab.tally.increase('room', 'n').catch((/** @type {unknown} */ error) => error))))
+    await browser.pass(1000, () => browser.cluster.log.length > 0)
+    browser.cluster.ruleOptions = 'while: open'
+    browser.fate = () => ({})
+    await browser.pass(60_000)
+    const errors = (await Promise.all(calls)).map(({ reason, definite }) => [reason, definite])
+    assert.deepEqual([errors, browser.cluster.log.length, browser.stored], [Array(taps).fill(['idempotency_key_reused', false]), taps, 0])
+  })
+}
+
+inBrowser('taps belong to the user whom a synchronous token function names at each tap', async (browser) => {
+  let user = 'ann'
+  const tab = await browser.open(user, { token: () => tokenWith({ sub: user }) })
+  /** @type {string[]} */
+  const ends = []
+  await browser.within(tab, () => {
+    for (user of ['ann', 'ann', 'bob', 'bob']) void record(tab.tally.increase(user, 'n'), ends)
+  })
+  await browser.pass(60_000)
+  const applied = browser.cluster.log.map(({ user, operation }) => `${user} in ${operation.group}`)
+  assert.deepEqual([applied, ends], [['ann in ann', 'ann in ann', 'bob in bob', 'bob in bob'], Array(4).fill('ok')])
 })

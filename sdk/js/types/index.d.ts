@@ -7,6 +7,13 @@ export type Int64 = number | bigint
 /** Returns a current token, or nothing while the user is not signed in. */
 export type TokenFunction = () => string | null | undefined | Promise<string | null | undefined>
 
+/** Keeps texts across launches. Each method can return a promise. */
+export interface GuestStorage {
+  getItem(key: string): string | null | undefined | Promise<string | null | undefined>
+  setItem(key: string, value: string): unknown
+  removeItem(key: string): unknown
+}
+
 export interface ConnectOptions {
   /**
    * The caller's name (printable ASCII), for nodes that do not require tokens. With a token, give it
@@ -14,8 +21,9 @@ export interface ConnectOptions {
    */
   userID?: string
   /**
-   * A bearer token, for nodes that require one. A function is called before the first request,
-   * before its token expires, and after a node has refused the token.
+   * A bearer token, for nodes that require one. A function that returns a string is called before
+   * every call. One that returns a promise is called before the first request, before its token
+   * expires, and after a node has refused the token.
    */
   token?: string | TokenFunction
   /**
@@ -23,6 +31,11 @@ export interface ConnectOptions {
    * through `localStorage`. The nodes need `--guest-secret-file`. On a server, a guest's changes are refused.
    */
   guest?: boolean
+  /**
+   * Keeps the guest instead of `localStorage`, for example React Native's AsyncStorage. An app that has
+   * neither cannot write as a guest, because each launch would be a new one.
+   */
+  storage?: GuestStorage
   /**
    * Time limit of a call with all its attempts, in milliseconds. The default is 15,000. In a page, only
    * the default restarts whenever a stored change that the call waits for is settled.
@@ -980,8 +993,8 @@ export interface TallyError extends Error {
   reason: string
   /**
    * Whether the call has certainly changed nothing. False for `outcome_unknown` and `needs_bigint`, for
-   * `idempotency_key_expired` if a retry came too late, and for `not_ready` if the call was given
-   * an `idempotencyKey`.
+   * `idempotency_key_expired` and `idempotency_key_reused` if an earlier attempt may have been applied,
+   * and for `not_ready` if the call was given an `idempotencyKey`.
    */
   definite: boolean
   /** Retry an `outcome_unknown` call with this key until the outcome is known. */

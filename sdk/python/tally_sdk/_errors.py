@@ -44,14 +44,14 @@ class OutcomeUnknown(TallyError):
     """The write may have been applied, or may still be applied later.
 
     If code is "outcome_unknown", repeat the call with idempotency_key to find out. If code is
-    "idempotency_key_expired", the cluster can no longer tell.
+    "idempotency_key_expired" or "idempotency_key_reused", the cluster can no longer tell.
     """
 
     def __init__(self, code: str, idempotency_key: str, detail: str, *, temporary: bool = True) -> None:
         super().__init__(code, idempotency_key, detail)
         self.code = code
         self.idempotency_key = idempotency_key
-        self.temporary = temporary and code != "idempotency_key_expired"
+        self.temporary = temporary and code not in ("idempotency_key_expired", "idempotency_key_reused")
 
     def __str__(self) -> str:
         return f"{self.code}: {self.args[2]}"

@@ -55,6 +55,7 @@ FORBIDDEN = problem("forbidden", 403)
 UNKNOWN = problem("outcome_unknown", 504, definite=False)
 OUT_OF_BOUNDS = problem("out_of_bounds", 409, revision=7, value=3)
 EXPIRED = problem("idempotency_key_expired", 422, revision=7, serverTimeMs=4_000_000_000_000)
+REUSED = problem("idempotency_key_reused", 422, revision=7)
 WRONG_CLUSTER = problem("wrong_cluster", 421)
 PROXY = Response(502, {"code": "bad_gateway"})
 

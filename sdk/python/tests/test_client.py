@@ -18,6 +18,7 @@ from scripted import (
     NO_LEADER,
     OUT_OF_BOUNDS,
     PROXY,
+    REUSED,
     SUCCESS,
     UNKNOWN,
     WRONG_CLUSTER,
@@ -56,6 +57,8 @@ class Outcomes(ClientTest):
             ([UNKNOWN, problem("overloaded", 503, revision=7)], unknown),
             ([Response(307, b"", {"Location": "/elsewhere"})], unknown),
             ([LOST, EXPIRED], "OutcomeUnknown idempotency_key_expired"),
+            ([LOST, REUSED], "OutcomeUnknown idempotency_key_reused"),
+            ([NO_LEADER, REUSED], "Refused idempotency_key_reused"),
         ]:
             with self.subTest(script=str(script)[:200]):
                 node = self.node(*script)
@@ -69,6 +72,7 @@ class Outcomes(ClientTest):
         for response, want in [
             (FORBIDDEN, "OutcomeUnknown outcome_unknown"),
             (EXPIRED, "OutcomeUnknown idempotency_key_expired"),
+            (REUSED, "OutcomeUnknown idempotency_key_reused"),
             (OUT_OF_BOUNDS, "Refused out_of_bounds"),
         ]:
             node = self.node(response)

@@ -241,6 +241,8 @@ class Attempts {
       if (ageMs >= (inPage() || mayResend() ? -KEY_AHEAD_MAX_MS : KEY_AGE_MAX_MS) && ageMs <= KEY_AGE_MAX_MS + tookMs) return 'forgotten'
       return this.#newKeys++ < NEW_KEYS_MAX ? 'new key' : 'settled'
     }
+    // Nodes add the options of a rule to a request, so after a reload a retry can differ from its first attempt.
+    if (reason === 'idempotency_key_reused' && earlier) return 'forgotten'
     // This is the answer of the state machine, which is the same for all attempts.
     if (revision !== undefined) return 'settled'
     if (status === undefined || status >= 500 || status === 421 || !failure.definite) return 'retry'
@@ -290,7 +292,7 @@ class Attempts {
     return heeds ? Math.min(Math.max(wait, askedMs + jitterMs), TIMEOUT_MAX_MS) : wait
   }
 
-  /** The error of a call whose key has expired, so its outcome stays unknown. */
+  /** The error of a call whose key has expired or is not recognized, so its outcome stays unknown. */
   forgotten() {
     return TallyError.forgotten(/** @type {TallyError} */ (this.#last), /** @type {string} */ (this.#key))
   }

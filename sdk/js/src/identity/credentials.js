@@ -34,12 +34,14 @@ export class Credentials {
   #token
   /** When to call the token function again, by Date.now. */
   #dueMs = 0
-  /** @type {WeakMap<object, Promise<void>>} the running call of the token function, by its owner */
+  /** @type {WeakMap<object, Promise<Identity | undefined>>} the running call of the token function, by its owner */
   #asking = new WeakMap()
   /** @type {Identity} */
   #identity
   /** False until the token function has said whether a user is signed in. */
   #answered = false
+  /** True if the last result of the token function was no promise. Such a function is cheap, so each call asks it. */
+  #isSynchronous = false
   /** Is aborted and replaced when the user changes, which ends the calls that wait for a token. */
   #term = newAbortController()
   #end = newAbortController()
@@ -117,16 +119,17 @@ export class Credentials {
   async #useRenewed({ needsUser, scope, idempotencyKey }, run) {
     const term = this.#term.signal
     const prepare = async () => {
-      await this.prepare(needsUser)
+      const own = await this.prepare(needsUser)
       if (term.aborted) throw term.reason
+      return own
     }
     for (let first = true; ; first = false) {
-      await scope.wait(prepare()).catch((cause) => {
+      const own = await scope.wait(prepare()).catch((cause) => {
         const error = scope.timedOut ? new TallyError('timeout', 'the client got no token in time', { cause }) : scope.signal.aborted ? givenUp(cause) : cause
         throw idempotencyKey === undefined ? error : TallyError.outcomeUnknown(error, idempotencyKey)
       })
-      const identity = this.#identity
-      const guest = this.#guest
+      const identity = own ?? this.#identity
+      const guest = !own && this.#guest
       try {
         return await run(identity)
       } catch (error) {
@@ -137,18 +140,22 @@ export class Credentials {
   }
 
   /**
-   * Gets a token if there is none, or if it expires soon. If that fails, the old one stays in use,
-   * and a guest stays a guest.
+   * Gets a token if there is none, if it expires soon, or if the token function is synchronous. If that
+   * fails, a guest stays a guest, and a token from a promise stays in use.
    *
    * @param {boolean} [needsUser] creates a guest
+   * @returns {Promise<Identity | undefined>} the caller that a synchronous function has named for this
+   *   call; `current` may be that of a later call already
    */
   async prepare(needsUser = false) {
-    if (typeof this.#config.token === 'function' && Date.now() >= this.#dueMs) {
-      await this.#ask().catch((error) => {
-        if ((this.#token === undefined && !this.isGuest) || isNextInterruption(error)) throw error
+    if (typeof this.#config.token === 'function' && (this.#isSynchronous || Date.now() >= this.#dueMs)) {
+      const own = await this.#ask().catch((error) => {
+        if ((this.#token === undefined ? !this.isGuest : this.#isSynchronous) || isNextInterruption(error)) throw error
       })
+      if (own) return own
     }
     await this.#guest?.prepare(needsUser)
+    return undefined
   }
 
   /**
@@ -193,36 +200,55 @@ export class Credentials {
     return this.#token === undefined ? this.#config.guest : undefined
   }
 
+  /** Calls share a promise of the token function, but no other result, because the user may change between them. */
   #ask() {
     const asking = this.#asking
     const owner = currentOwner()
-    const answer = asking.get(owner) ?? this.#callTokenFunction(this.#term.signal).finally(() => asking.delete(owner))
-    asking.set(owner, answer)
-    return answer
+    const running = asking.get(owner)
+    if (running) return running
+    const answer = this.#callTokenFunction(this.#term.signal)
+    if (this.#isSynchronous) return answer
+    const shared = answer.finally(() => asking.delete(owner))
+    asking.set(owner, shared)
+    return shared
   }
 
-  /** @param {AbortSignal} term */
+  /**
+   * @param {AbortSignal} term
+   * @returns {Promise<Identity | undefined>} see `prepare`
+   */
   async #callTokenFunction(term) {
     const provide = /** @type {import('../../types/index.d.ts').TokenFunction} */ (this.#config.token)
-    const scope = new Scope([this.#end.signal, term], this.#config.timeoutMs)
+    let isSynchronous, scope
     try {
-      const token = await scope.wait(Promise.resolve(provide()))
+      const result = provide()
+      this.#isSynchronous = isSynchronous = typeof Object(result).then !== 'function'
+      if (!isSynchronous) scope = new Scope([this.#end.signal, term], this.#config.timeoutMs)
+      const token = await (scope?.wait(Promise.resolve(result)) ?? result)
       if (term.aborted) throw term.reason
-      this.#token = token ? checkHeader('invalid_user', 'its result', token) : undefined
-      // Without a token each call asks again, because the user may have signed in.
-      const leftMs = token ? remainingMs(token) : 0
-      this.#dueMs = token ? Date.now() + Math.max(leftMs - Math.min(leftMs / 4, RENEW_EARLY_MS), RENEW_PAUSE_MS) : 0
+      if (!token || token !== this.#token || Date.now() >= this.#dueMs) this.#take(token)
     } catch (cause) {
       if (isNextInterruption(cause) || term.aborted) throw cause
       if (this.#token !== undefined) this.#dueMs = Date.now() + RENEW_PAUSE_MS
       throw new TallyError('unauthenticated', `the token function has failed: ${cause instanceof Error ? cause.message : cause}`, { status: 401, cause })
     } finally {
-      scope.end()
+      scope?.end()
     }
     const first = !this.#answered
     this.#answered = true
-    this.#update()
+    // Decoding the same token again would slow down every call.
+    if (this.#identity.headers.Authorization !== `Bearer ${this.#token}`) this.#update()
+    const own = isSynchronous && !this.#guest ? this.#identity : undefined
     if (first) this.#config.identified()
+    return own
+  }
+
+  /** @param {string | null | undefined} token of the token function */
+  #take(token) {
+    this.#token = token ? checkHeader('invalid_user', 'its result', token) : undefined
+    // Without a token each call asks again, because the user may have signed in.
+    const leftMs = token ? remainingMs(token) : 0
+    this.#dueMs = token ? Date.now() + Math.max(leftMs - Math.min(leftMs / 4, RENEW_EARLY_MS), RENEW_PAUSE_MS) : 0
   }
 
   #update(after = this.#identify()) {

@@ -23,13 +23,15 @@ const FORMER_AGE_MAX_MS = 30 * 86_400_000
 const FORMERS_MAX = 3
 
 /**
- * A visitor without an account. All tabs share it through localStorage. Without storage it lasts as
- * long as the client.
+ * A visitor without an account. All tabs share it through localStorage, and in a page that blocks its
+ * storage, it lasts as long as the client. An app keeps it in a storage of its own.
  */
 export class Guest {
   #caller
   #endpoints
   #timeoutMs
+  /** The storage of the program, if it has given one. It can be asynchronous. */
+  #given
   /** One key for each node, so that the guest survives a change of the list of nodes. */
   #keys
   /** @type {Stored | undefined} */
@@ -50,8 +52,13 @@ export class Guest {
    * @param {import('../calls/caller.js').Caller} caller
    * @param {import('../transport/endpoints.js').Endpoints} endpoints
    * @param {number} timeoutMs of calls
+   * @param {import('../../types/index.d.ts').GuestStorage} [given]
    */
-  constructor(caller, endpoints, timeoutMs) {
+  constructor(caller, endpoints, timeoutMs, given) {
+    if (given && ![given.getItem, given.setItem, given.removeItem].every((method) => typeof method === 'function')) {
+      throw new TypeError('storage needs the methods getItem, setItem and removeItem')
+    }
+    this.#given = given
     this.#caller = caller
     this.#endpoints = endpoints
     this.#keys = endpoints.urls.map((url) => `${NAME} ${url}`).sort()
@@ -91,8 +98,10 @@ export class Guest {
    * @param {boolean} create waits for a new guest if there is none
    */
   async prepare(create) {
-    if (create && !inPage() && inServerRuntime()) throw TallyError.refused('invalid_user', 'on a server, all visitors would be one guest; write from the browser, or connect with a token')
+    if (create && !inPage()) this.#checkRuntime()
     this.load()
+    // A read needs no guest, and a write tries again.
+    if (this.#given && !this.#stored) await this.#loadGiven(this.#given).catch(() => {})
     if (Date.now() >= (this.dueMs ?? Infinity)) {
       this.#retryMs = Date.now() + RETRY_MS
       this.#ask(false).catch(() => {}) // the token is still valid, or else a call reports its refusal
@@ -103,6 +112,12 @@ export class Guest {
   /** Gets a new token for the same guest. It sets a guest aside that all nodes refuse. */
   async renew() {
     if (this.#stored) await this.#ask(false)
+  }
+
+  /** Throws unless one guest would be one visitor here. */
+  #checkRuntime() {
+    if (inServerRuntime()) throw TallyError.refused('invalid_user', 'on a server, all visitors would be one guest; write from the browser, or connect with a token')
+    if (!this.#given && !hasStorage()) throw TallyError.refused('invalid_user', 'without a storage, each launch would be a new guest; connect with the option storage, or with a token')
   }
 
   /** @param {boolean} create */
@@ -126,11 +141,21 @@ export class Guest {
     // A hidden tab may be suspended, and would hold up the first click in the visible one.
     const stopListening = onPageEvent('visibilitychange', () => isHidden() && unlock?.())
     try {
+      const given = this.#given
+      if (given) await scope.wait(this.#loadGiven(given)).catch(storageFailed)
       this.load()
       if (this.token !== token) return
       const { next, formers } = await this.#find(create, scope)
-      this.load() // another tab may have been faster, and may have used its guest
-      if (this.token === token) this.#store(next, formers)
+      // Another tab or client may have been faster, and may have used its guest.
+      if (given) await scope.wait(this.#loadGiven(given)).catch(storageFailed)
+      this.load()
+      if (this.token !== token) return
+      const text = formers.length > 0 ? JSON.stringify({ ...next, formers }) : next && JSON.stringify(next)
+      if (given) await scope.wait(this.#saveGiven(given, text)).catch(storageFailed)
+      else this.#save(text)
+      this.#stored = next
+      this.#formers = formers
+      this.#changed()
     } finally {
       scope.end()
       stopListening()
@@ -196,14 +221,33 @@ export class Guest {
 
   /** Takes over what another tab has stored. */
   load() {
+    if (this.#given) return
+    let texts
+    try {
+      texts = this.#keys.map((key) => storage().getItem(key))
+    } catch {
+      return // there is no storage
+    }
+    this.#adopt(texts)
+  }
+
+  /** @param {import('../../types/index.d.ts').GuestStorage} given */
+  async #loadGiven(given) {
+    const before = this.#text
+    const texts = await Promise.all(this.#keys.map((key) => given.getItem(key)))
+    if (this.#text === before) this.#adopt(texts) // otherwise they are out of date
+  }
+
+  /** @param {(string | null | undefined)[]} texts what is stored under each key */
+  #adopt(texts) {
+    const text = texts.find(Boolean) ?? undefined
+    if (text === this.#text) return
+    this.#text = text
     let stored
     try {
-      const text = this.#keys.map((key) => storage().getItem(key)).find(Boolean) ?? undefined
-      if (text === this.#text) return
-      this.#text = text
       stored = JSON.parse(text ?? 'null')
     } catch {
-      return // there is no storage, or the text is corrupt
+      return // the text is corrupt
     }
     const { formers, ...guest } = stored ?? {}
     this.#stored = isGuest(guest) && Number.isFinite(guest.dueMs) ? guest : undefined
@@ -211,25 +255,44 @@ export class Guest {
     this.#changed()
   }
 
-  /**
-   * @param {Stored | undefined} stored
-   * @param {Former[]} formers
-   */
-  #store(stored, formers) {
-    this.#stored = stored
-    this.#formers = formers
+  /** @param {string | undefined} text */
+  #save(text) {
     try {
-      const text = formers.length > 0 ? JSON.stringify({ ...stored, formers }) : stored && JSON.stringify(stored)
       for (const key of this.#keys) {
         if (text) storage().setItem(key, text)
         else storage().removeItem(key)
         this.#text = text
       }
     } catch {
-      // The storage is missing or full.
+      // The storage is blocked or full.
     }
-    this.#changed()
   }
+
+  /**
+   * @param {import('../../types/index.d.ts').GuestStorage} given
+   * @param {string | undefined} text
+   */
+  async #saveGiven(given, text) {
+    await Promise.all(this.#keys.map((key) => (text ? given.setItem(key, text) : given.removeItem(key))))
+    this.#text = text
+  }
+}
+
+function hasStorage() {
+  try {
+    return Boolean(storage())
+  } catch {
+    return false
+  }
+}
+
+/**
+ * Ends the search for a guest, because one that is not stored would like again after the next launch.
+ *
+ * @param {any} cause
+ */
+function storageFailed(cause) {
+  throw new TallyError('invalid_user', `the storage of the guest has failed: ${cause?.message ?? cause}`, { cause })
 }
 
 /** @param {any} reply */

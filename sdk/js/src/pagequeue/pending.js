@@ -53,6 +53,8 @@ export const ownerOf = ({ user, subject }) => JSON.stringify([user, subject])
 export const isVisitor = ({ user, headers }) => user !== undefined && !isPrivileged(headers.Authorization)
 
 export class Pending {
+  /** @type {string | undefined} the key that this page has used up, so that no request with it was applied */
+  cancelledKey
   /** @type {'preparing' | 'waiting' | 'sending' | 'foreign' | 'stored' | 'abandoned' | 'done'} */
   #state = 'preparing'
   /** @type {'memory' | 'overflow' | 'owned' | 'shared' | 'gone'} */

@@ -4,7 +4,7 @@
 import { TallyError } from '../errors.js'
 import { batchRequest, byCaller } from '../requests/change.js'
 import { ownerOf } from './pending.js'
-import { culpritOf } from './sender.js'
+import { culpritOf, isKeyTaken } from './sender.js'
 
 // How many changes with an unknown outcome are remembered: those of 1,000 full batches.
 const CHANGES_MAX = 20_000
@@ -56,6 +56,7 @@ export class Repeats {
 
     /** @type {(request: import('../transport/request.js').Request, key: string) => Promise<any>} */
     const call = (request, key) => this.#caller.call(request, identity, scope, key).catch((error) => {
+      if (isKeyTaken(error) && change.cancelledKey === key) throw error.cause
       throw error.definite === false ? Object.assign(error, { idempotencyKey }) : error
     })
     change.markSent()

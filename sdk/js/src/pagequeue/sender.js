@@ -113,7 +113,7 @@ export class Sender {
     let rest = changes
     if (changes.filter(({ durable }) => durable).length < (item.batch?.operations.length ?? 1)) {
       const operations = byCaller([...(item.batch ?? item).operations, ...(later?.item.operations ?? [])], identity.user)
-      await this.#cancel(requestKey, operations, identity, scope)
+      if (await this.#cancel(requestKey, operations, identity, scope)) for (const change of changes) change.cancelledKey = requestKey
       rest = stillIn(changes, requestKey)
       // A call in a hidden page must not fail because of its batch. That page sends its change again.
       for (const change of rest) if (!change.durable && (change.item.told || !item.batch)) change.finish()
@@ -173,6 +173,10 @@ export class Sender {
         options.retrying?.(error)
       }
       const reply = await this.#call({ ...request, ...options, journal, retrying }, identity, scope, repeats ? requestKey : undefined)
+        .catch(async (error) => {
+          // A key that is taken proves nothing, unless a page has taken it to cancel the request.
+          throw isKeyTaken(error) && (changes[0].cancelledKey === keys[0] || await this.#cancel(keys[0], operations, identity, scope)) ? error.cause : error
+        })
       this.obstacle = undefined
       for (const change of stillIn(changes, keys[0])) change.succeed(reply)
       return undefined
@@ -258,7 +262,7 @@ export class Sender {
     const calls = changes.flatMap(({ call }) => call ?? [])
     // Only the state machine knows about the attempts of other pages.
     const proven = error.definite && (error.revision !== undefined || !isShared)
-    if (error.reason === 'idempotency_key_expired' && !error.definite) {
+    if (error.reason.startsWith('idempotency_key') && !error.definite) {
       for (const change of changes) this.#expired(change, error)
     } else if (!proven && (calls.length > 0 || scope.aborted || isUnsettled(error))) {
       const last = /** @type {TallyError} */ (error.reason === 'outcome_unknown' ? error.cause : error)
@@ -333,6 +337,9 @@ function stillIn(changes, key) {
   for (const change of changes) change.reload()
   return changes.filter(({ state, requestKey }) => state !== 'done' && requestKey === key)
 }
+
+/** @type {(error: any) => boolean} reports whether another request has the key of a retry; its cause is the refusal */
+export const isKeyTaken = (error) => error?.reason === 'idempotency_key_reused' && !error.definite
 
 /** @type {(error: TallyError) => boolean} */
 const isRefusedByNode = (error) => isRefused(error) && error.reason !== 'unreachable'

@@ -10,7 +10,7 @@ import { after, before, describe, test } from 'node:test'
 import { sign } from '../../../../examples/token.js'
 import { connect } from '../../src/index.js'
 import { until } from '../fakenode.js'
-import { inApp } from '../page.js'
+import { asAppGuest, inApp } from '../page.js'
 import { launch, missingForBrowser } from './chromium.js'
 import { Cluster, missingForCluster, skipFor } from './cluster.js'
 import { codeIn } from './manual.js'
@@ -77,7 +77,7 @@ describe('visitors and services', skipFor(missingForCluster()), () => {
   test('thirty claps and the views of 50 posts count, each once', async (t) => {
     inApp(t)
     const posts = range(50).map((i) => `post:busy-${i}`)
-    await Promise.all([{ guest: true }, { token: sign(SECRET, 'ann') }].map(async (options) => {
+    await Promise.all([asAppGuest(), { token: sign(SECRET, 'ann') }].map(async (options) => {
       const tally = client(t, options)
       await Promise.all([...posts.map((post) => tally.increase(post, 'views')), ...range(30).map(() => tally.increase(posts[0], 'claps'))])
     }))
@@ -88,7 +88,7 @@ describe('visitors and services', skipFor(missingForCluster()), () => {
   test('a guest reads 50 contributions with one request, and a service lists them', async (t) => {
     inApp(t)
     let requests = 0
-    const tally = client(t, { guest: true, attemptTimeout: 30_000, fetch: (url, init) => (requests++, fetch(url, init)) })
+    const tally = client(t, { ...asAppGuest(), attemptTimeout: 30_000, fetch: (url, init) => (requests++, fetch(url, init)) })
     await tally.contribute('post:mine-7', 'likes')
     requests = 0
     const results = await Promise.all([...range(50).map((i) => `post:mine-${i}`), 'secret'].map((group) => tally.contribution(group, 'likes').then(({ value }) => value, ({ reason }) => reason)))
@@ -99,7 +99,7 @@ describe('visitors and services', skipFor(missingForCluster()), () => {
   })
 
   test('watches, live queries and polls outlast tokens of three seconds', async (t) => {
-    const token = t.mock.fn(() => {
+    const token = t.mock.fn(async () => {
       const signed = [{ alg: 'HS256' }, { sub: 'bob', exp: Math.ceil(Date.now() / 1000) + 2 }].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.')
       return `${signed}.${createHmac('sha256', SECRET).update(signed).digest('base64url')}`
     })
