@@ -92,6 +92,16 @@ describe('queries', skipFor(missingForCluster()), () => {
     assert.deepEqual(heard.slice(-2), ['unauthenticated', 1])
   })
 
+  test('a viewer who ends the live query leaves long before the ttl, on a socket and on a stream', async (t) => {
+    const group = 'live:left'
+    let counted = 0
+    client(t, 'host').live([{ group }], ([{ counters }]) => (counted = Number(counters?.viewers ?? 0)))
+    const leaves = ['socket', 'stream'].map((watch) => client(t, watch, { watch }).live([{ group, present: 'viewers' }], () => {}))
+    await until(() => counted === 2)
+    for (const leave of leaves) leave()
+    await until(() => counted === 0)
+  })
+
   test('viewers who long-poll a busy room stay counted, at a round trip of 400 ms', async (t) => {
     const [group, viewers, ttlMs] = ['live:busy', 20, 6000]
     /** @type {typeof fetch} */
