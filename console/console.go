@@ -11,6 +11,7 @@
 //	traffic.js               changes, latency and errors
 //	callers.js               the busiest callers
 //	groups.js, group.js      the list of groups; the counters and holds of one
+//	timeline.js              the past of a group: charts, peaks, and who has made which change
 //	changes.js               the only way to write: asks first, makes each change once, and shows its outcome
 //	dialog.js                the question before a change
 //	consequences.js          what setting or deleting a counter does to its holds and contributions

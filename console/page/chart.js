@@ -40,14 +40,16 @@ export class Chart {
    * @param {string[]} [options.series] their names
    * @param {(value: number | bigint) => string} options.format
    * @param {boolean} [options.fromZero]
+   * @param {(step: number) => void} [options.onPick] draws each value as a step up to the next time, and is called for a click on one
    * @param {AbortSignal} options.signal removes the chart
    */
-  constructor(figure, { title, series = [''], format, fromZero = true, signal }) {
+  constructor(figure, { title, series = [''], format, fromZero = true, onPick, signal }) {
     const values = series.map((name, i) => element('span', { className: `series-${i}` }, element('b', {}, '–'), ` ${name}`))
     const area = element('div', { ariaHidden: 'true' })
     figure.replaceChildren(element('figcaption', {}, element('h3', {}, title), ...values), area)
+    const stepAt = (left) => Math.max(0, this.#exact[0].findLastIndex((time) => time <= this.#plot.posToVal(left, 'x')))
     this.#caption = ({ cursor }) => values.forEach(({ firstChild }, i) => {
-      const value = this.#exact?.[i + 1].at(cursor.idx ?? -1)
+      const value = this.#exact?.[i + 1].at(cursor.idx == null ? -1 : onPick ? stepAt(cursor.left) : cursor.idx)
       write(firstChild, value == null ? '–' : format(value))
     })
 
@@ -63,19 +65,21 @@ export class Chart {
       hooks: { setCursor: [this.#caption] },
       scales: {
         x: { range: (_, first, last) => (last == null ? [null, null] : [Math.min(first, last - SHORTEST_SECONDS), last]) },
-        y: { range: (_, low, high) => (fromZero ? [0, Math.max(1, 1.1 * high)] : around(low, high)) },
+        y: { range: (_, low, high) => (fromZero ? [Math.min(0, 1.1 * low), Math.max(1, 1.1 * high)] : around(low, high)) },
       },
       axes: [
-        { ...axis, size: 24, gap: 8, space: 70, grid: { show: false }, values: (_, times) => times.map((time) => new Date(time * 1000).toLocaleTimeString('en-GB')) },
+        { ...axis, size: 24, gap: 8, space: 70, grid: { show: false }, values: (_, times) => times.map((time) => new Date(time * 1000).toLocaleTimeString('en-GB', { timeStyle: times.some((time) => time % 60) ? 'medium' : 'short' })) },
         { ...axis, gap: 4, space: 24, incrs: WHOLE_STEPS, size: (_, labels) => 10 + 7 * Math.max(2, ...(labels ?? []).map(({ length }) => length)), values: (_, ticks) => ticks.map(format) },
       ],
       series: [{}, ...series.map((_, i) => ({
         width: 1.5,
         stroke: () => colour(i),
-        fill: series.length === 1 ? () => colour(i).replace('rgb(', 'rgba(').replace(')', ', 0.1)') : undefined,
+        ...(onPick && { paths: uPlot.paths.stepped({ align: 1 }), dash: i === 0 ? undefined : [3, 3] }),
+        fill: series.length === 1 || (onPick && i === 0) ? () => colour(i).replace('rgb(', 'rgba(').replace(')', ', 0.1)') : undefined,
         points: { show: false },
       }))],
     }, new History(series.length).columns, area)
+    if (onPick) this.#plot.over.onclick = ({ clientX }) => onPick(stepAt(clientX - this.#plot.over.getBoundingClientRect().left))
     const resized = new ResizeObserver(() => area.clientWidth && this.#plot.setSize({ width: area.clientWidth, height: HEIGHT }))
     resized.observe(area)
     signal.addEventListener('abort', () => {
@@ -85,7 +89,7 @@ export class Chart {
     })
   }
 
-  /** @param {History} history */
+  /** @param {Pick<History, 'columns'>} history */
   show(history) {
     this.#exact = history.columns.map((column) => [...column])
     this.#plot.setData(this.#exact.map((column) => column.map((value) => (value === null ? null : Number(value)))))

@@ -4,10 +4,11 @@ import { HOLDS_PATH, consequenceOfSet, consequencesOfDelete } from './consequenc
 import { $, element, format, repeat, showName, showRows, write } from './dom.js'
 import { REFRESH_MS } from './pages.js'
 import { showContributors } from './rankings.js'
+import { TimelineView } from './timeline.js'
 
 /**
  * @typedef {object} Access how the caller reaches the cluster
- * @property {Pick<import('./changes.js').Client, 'watch' | 'getGroupCounters'>} tally
+ * @property {Pick<import('./changes.js').Client, 'watch' | 'getGroupCounters' | 'timeline'>} tally
  * @property {import('./nodes.js').Nodes} nodes
  * @property {import('./nodes.js').Get} get
  * @property {import('./changes.js').Changes} changes
@@ -38,6 +39,8 @@ export class GroupView {
   #reads = 0
   /** @type {{key: string, chart: Chart, end: AbortController} | undefined} */
   #chosen
+  /** @type {TimelineView | undefined} */
+  #timeline
 
   /**
    * @param {Access} access
@@ -67,11 +70,13 @@ export class GroupView {
       this.#submit(form)
     }, { signal })
     this.#fail()
+    $('#timeline').hidden = true
     try {
       signal.addEventListener('abort', tally.watch(group, (counters) => this.#take(counters), (error) => this.#fail(error)))
     } catch (error) {
       return this.#fail(error) // no group can have this ID
     }
+    this.#timeline = new TimelineView(tally, group, signal)
     repeat(REFRESH_MS, signal, () => this.#read())
     repeat(1000, signal, () => this.#draw())
   }
@@ -124,6 +129,7 @@ export class GroupView {
     if (applied && target[0] === 'hold') this.#holds = { ...this.#holds, holds: this.#holds.holds.filter(({ hold }) => hold !== target[1]) }
     this.#show()
     this.#read()
+    if (applied) this.#timeline?.refresh()
     return applied
   }
 

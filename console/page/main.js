@@ -31,7 +31,7 @@ function begin(token) {
   const get = nodes.reader(token, (why) => !signal.aborted && askForToken(token && `The nodes do not accept this token: ${why}`))
   const claims = new Claims(token)
   changes = new Changes(tally, signal)
-  const reads = { watch: tally.watch.bind(tally), getGroupCounters: tally.getGroupCounters.bind(tally) }
+  const reads = Object.fromEntries(['watch', 'getGroupCounters', 'timeline'].map((name) => [name, tally[name].bind(tally)]))
 
   const checked = async () => {
     await nodes.check()

@@ -1,6 +1,7 @@
 // Steps that the tests of the console share.
 
 import assert from 'node:assert/strict'
+import { createHmac } from 'node:crypto'
 
 /** @typedef {import('playwright-core').Page} Page */
 
@@ -17,6 +18,25 @@ export async function newPage(t, browser, options) {
   page.on('pageerror', (error) => assert.fail(error))
   page.on('console', (message) => assert.doesNotMatch(message.text(), /Content Security Policy|Trusted/))
   return page
+}
+
+/**
+ * @param {Page} page
+ * @param {string} text of a token
+ */
+export async function signIn(page, text) {
+  await page.getByLabel('Token').fill(text)
+  await page.keyboard.press('Enter')
+}
+
+/**
+ * @param {object} claims
+ * @param {string} secret
+ */
+export function token(claims, secret) {
+  const encode = (/** @type {object} */ part) => Buffer.from(JSON.stringify(part)).toString('base64url')
+  const text = `${encode({ alg: 'HS256', typ: 'JWT' })}.${encode({ sub: 'ann', exp: Math.floor(Date.now() / 1000) + 3600, ...claims })}`
+  return `${text}.${createHmac('sha256', secret).update(text).digest('base64url')}`
 }
 
 /**

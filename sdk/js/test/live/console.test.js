@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
-import { createHmac } from 'node:crypto'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import net from 'node:net'
@@ -12,7 +11,7 @@ import axe from 'axe-core'
 import { connect } from '../../src/index.js'
 import { launch, missingForBrowser } from './chromium.js'
 import { Cluster, skipFor } from './cluster.js'
-import { answer, newPage, noneIsPending, routeChanges } from './console.js'
+import { answer, newPage, noneIsPending, routeChanges, signIn, token } from './console.js'
 
 describe('the console', skipFor(missingForBrowser()), () => {
   /** @type {import('playwright-core').Browser} */
@@ -53,15 +52,6 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await tally?.destroy()
       cluster?.end()
     })
-
-    /**
-     * @param {import('playwright-core').Page} page
-     * @param {string} text
-     */
-    async function signIn(page, text) {
-      await page.getByLabel('Token').fill(text)
-      await page.keyboard.press('Enter')
-    }
 
     test('asks for a token, and changes counters by keyboard', async (t) => {
       const page = await open(t, cluster.nodes.n1)
@@ -129,7 +119,8 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.locator('#rankings a', { hasText: 'axe' }).click()
       await audit('#ranking li')
       await page.locator('#ranking li a').click()
-      await audit('#contributors li')
+      await page.locator('#contributors li').waitFor()
+      await audit('#timeline tbody tr')
       await page.getByRole('button', { name: 'Delete likes' }).click()
       await audit('dialog .main[aria-disabled=false]')
     })
@@ -155,6 +146,7 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await answer(page)
       await page.locator('#counters output', { hasText: '6' }).waitFor()
       assert.deepEqual(await page.locator('#group .buttons button:visible, #edit option, .admin:visible').allTextContents(), ['+', 'Edit', 'Increase by'])
+      await page.locator('#timeline').waitFor({ state: 'hidden' })
     })
 
     test('pages through 12,000 groups, and shows the most active and the figures of the nodes', async (t) => {
@@ -830,14 +822,4 @@ class Network {
     node.write(hello)
     socket.pipe(node).pipe(socket)
   }
-}
-
-/**
- * @param {object} claims
- * @param {string} secret
- */
-function token(claims, secret) {
-  const encode = (/** @type {object} */ part) => Buffer.from(JSON.stringify(part)).toString('base64url')
-  const text = `${encode({ alg: 'HS256', typ: 'JWT' })}.${encode({ sub: 'ann', exp: Math.floor(Date.now() / 1000) + 3600, ...claims })}`
-  return `${text}.${createHmac('sha256', secret).update(text).digest('base64url')}`
 }

@@ -88,6 +88,7 @@ describe('clicks in the console', skipFor(missingForBrowser()), () => {
           await page.evaluate((hash) => void (location.hash = hash), hash)
           await page.locator(loaded).first().waitFor()
           if (hash !== name) return
+          await page.locator('#timeline[aria-busy=false]').waitFor()
           await page.getByLabel('Counter', { exact: true }).fill('gifts')
           await page.getByLabel('Value').fill('7')
           await page.locator('#holds details').evaluate((/** @type {HTMLDetailsElement} */ details) => void (details.open = true))
