@@ -17,7 +17,7 @@ const emptyDashboard = $('#dashboard').cloneNode(true)
 let session = new AbortController()
 /** @type {Changes | undefined} of the session */
 let changes
-/** @type {number | undefined} marks the entries that the session adds to the browser's history, once it shows data */
+/** @type {number | undefined} marks the entries that a session with a token adds to the browser's history, once it shows data */
 let visit
 
 /** Begins a session, which ends when another one begins. The token is only in its closures. */
@@ -58,6 +58,7 @@ function begin(token) {
         refusal = `This token does not show the cluster: ${error.message}.`
       }
       if (signal.aborted) return
+      if (token) visit ??= Date.now()
       if (!view) start({ tally: reads, nodes, get, changes, may: claims.may }, signal)
       $('#sign-out').hidden = !token
       write($('#holder'), claims.holder)
@@ -79,7 +80,6 @@ function begin(token) {
  */
 function start(access, signal) {
   const { get } = access
-  visit = Date.now()
   $('#entrance').hidden = true
   $('#dashboard').hidden = false
   listGroups(get, signal)
