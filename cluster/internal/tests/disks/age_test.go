@@ -112,8 +112,9 @@ func (a *aging) do(idempotencyKey, method, path, body string, status int) cluste
 // useAndDeleteName puts the name into the log, both snapshots and the history. Then it deletes the name,
 // and returns the revision of that. A result for retries and a deduplication ID keep it for another day.
 func (a *aging) useAndDeleteName() uint64 {
-	a.do("", http.MethodPost, "/v1/batch", `{"operations":[
-		{"op":"increase","group":"wallet:NAME","counters":{"coins":5}},
+	// The batch fills more pages of log.bolt than later entries reuse.
+	coins := strings.Repeat(`{"op":"increase","group":"wallet:NAME","counters":{"coins":5}},`, 990)
+	a.do("", http.MethodPost, "/v1/batch", `{"operations":[`+coins+`
 		{"op":"increase","group":"seen","counters":{"NAME":1}},
 		{"op":"contribute","group":"live:2","user":"NAME","counters":{"gifts":50}}]}`, http.StatusOK)
 	a.pass(13)

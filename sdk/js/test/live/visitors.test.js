@@ -220,13 +220,13 @@ describe('visitors and services', skipFor(missingForCluster()), () => {
     await service.batch([{ op: 'increase', group: 'usage:b', key: 'tokens', value: 4000, hold: 'call', ttl: '1m' }, { op: 'confirmHold', group: 'usage:b', hold: 'call', counters: { tokens: 1200 } }])
     // Neither a hold whose counter goes away nor the merge that undoes a delete is usage.
     await service.batch([{ op: 'increase', group: 'usage:b', key: 'daily', value: 4000, hold: 'failed', ttl: '1m' }])
-    await service.batch([{ op: 'delete', group: 'usage:b', all: true }])
-    await service.increase('usage:c', 'calls', 850)
-    await service.batch([{ op: 'delete', group: 'usage:c', all: true }])
+    await service.batch([{ op: 'delete', group: 'usage:b', key: 'daily' }])
+    await service.increase('usage:c', 'calls', { value: 850 })
+    await service.batch([{ op: 'delete', group: 'usage:c', key: 'calls' }])
     await service.increase('usage:c', 'calls', { value: 850, once: 'merge:undo' })
     await service.increase('usage:c', 'calls', { value: 12, once: 'call-1' })
-    await service.decrease('usage:c', 'calls', 2)
-    await service.increase('usage:end', 'calls', 1)
+    await service.decrease('usage:c', 'calls', { value: 2 })
+    await service.increase('usage:end', 'calls')
     const done = new Error('done')
     /** @type {any[]} */
     const billed = []
