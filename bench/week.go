@@ -69,7 +69,7 @@ func (b *bench) beginWeek(ctx context.Context, a *fullArchive, rate int) error {
 		return err
 	}
 	n := a.node
-	if _, err := rig.Execute(ctx, a.tally, "restore", earlier, "--node-id", n.ID, "--data-dir", n.DataDir); err != nil {
+	if _, err := rig.Execute(ctx, a.tally, "restore", earlier, "--copy", "--node-id", n.ID, "--data-dir", n.DataDir); err != nil {
 		return err
 	}
 	if _, err := startReady(ctx, n); err != nil {
@@ -152,7 +152,7 @@ func (a *fullArchive) measure(ctx context.Context, name string, location ...stri
 	if err := a.measureLeader(ctx); err != nil {
 		return err
 	}
-	arguments := []string{"restore", "--node-id", "n1", "--data-dir", a.dir + "-from-" + name}
+	arguments := []string{"restore", "--copy", "--node-id", "n1", "--data-dir", a.dir + "-from-" + name}
 	restore, began := exec.CommandContext(ctx, a.tally, append(arguments, location...)...), time.Now()
 	if out, err := restore.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)

@@ -146,7 +146,7 @@ func TestSuccessOfAnotherClusterIsNotReported(t *testing.T) {
 	})
 }
 
-func TestNodesSayWhetherTheirClusterWasRestored(t *testing.T) {
+func TestNodesSayWhichClusterTheyReplace(t *testing.T) {
 	original, stop := startNode()
 	defer stop()
 	calls, err := client.New([]string{original})
@@ -154,14 +154,19 @@ func TestNodesSayWhetherTheirClusterWasRestored(t *testing.T) {
 	defer func() { must(calls.Close()) }()
 	var backup bytes.Buffer
 	must(calls.Backup(t.Context(), &backup))
-	copied, stopCopy := startNode(func(c *server.Config) {
-		_, err := server.Restore(&backup, c.DataDir, c.NodeID, c.LogStore)
-		must(err)
-	})
-	defer stopCopy()
-
 	cluster, err := calls.Cluster(t.Context())
 	must(err)
+	restore := func(purpose server.Purpose) (url string, stop func()) {
+		return startNode(func(c *server.Config) {
+			_, err := server.Restore(bytes.NewReader(backup.Bytes()), c.DataDir, c.NodeID, c.LogStore, purpose)
+			must(err)
+		})
+	}
+	replacement, stopReplacement := restore(server.Purpose{Replace: true, IDs: []string{cluster.ClusterID}})
+	defer stopReplacement()
+	copied, stopCopy := restore(server.Purpose{Copy: true})
+	defer stopCopy()
+
 	named := func(url string, wanted ...string) string {
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url+"/readyz", nil)
 		must(err)
@@ -171,14 +176,15 @@ func TestNodesSayWhetherTheirClusterWasRestored(t *testing.T) {
 		must(response.Body.Close())
 		return response.Header.Get("X-Tally-Cluster")
 	}
-	id, restored := strings.CutSuffix(named(copied), "; restored")
+	id, restored := strings.CutSuffix(named(replacement), "; restored")
 	if !restored || id == cluster.ClusterID {
-		t.Errorf("the copy is named %q", named(copied))
+		t.Errorf("the replacement is named %q", named(replacement))
 	}
 	for _, test := range []struct{ url, wanted, named string }{
 		{original, id, cluster.ClusterID},
-		{copied, cluster.ClusterID, id + "; restored from " + cluster.ClusterID},
-		{copied, "unrelated", id + "; restored"},
+		{replacement, cluster.ClusterID, id + "; restored from " + cluster.ClusterID},
+		{replacement, "unrelated", id + "; restored"},
+		{copied, cluster.ClusterID, named(copied)},
 	} {
 		if got := named(test.url, test.wanted); got != test.named {
 			t.Errorf("a request for %s gets %q, want %q", test.wanted, got, test.named)

@@ -42,7 +42,7 @@ func TestConsumerContinuesAfterARecovery(t *testing.T) {
 		must(os.Remove(file))
 	}
 	for _, total := range []int64{20, 30} {
-		if r, err := server.Recover(ctx, dir, false); err != nil || !strings.HasPrefix(r.History, "kept; cursors up to") {
+		if r, err := server.Recover(ctx, dir, server.Purpose{Replace: true}, false); err != nil || !strings.HasPrefix(r.History, "kept; cursors up to") {
 			t.Fatalf("the history is %q: %v", r.History, err)
 		}
 		run(func(c *client.Client) {

@@ -22,14 +22,34 @@ import (
 // that starts after all indexes of the earlier cluster. Members of the earlier cluster have another
 // cluster ID, so they are refused whatever their terms are.
 
+// Purpose says whether a new cluster replaces others or is a copy.
+type Purpose = lifecycle.Purpose
+
+// PurposeError means that a Purpose is missing, or leaves a doubt.
+type PurposeError = lifecycle.PurposeError
+
+// ResolvePurpose returns the short IDs of the clusters that a new cluster in the data directory dir replaces.
+// source is the cluster from which its data comes. survivor is nil unless that data is the node's own.
+func ResolvePurpose(purpose Purpose, dir, source string, survivor *Survivor) ([]string, error) {
+	origin := lifecycle.Origin{Source: source, IsOwn: survivor != nil, Here: members.SetAsideClusters(dir)}
+	if survivor != nil {
+		origin.Here[lifecycle.Short(source)] = survivor.Replaces
+	}
+	return purpose.Resolve(origin)
+}
+
+// Beginning says how a new cluster treats other clusters. The zero value is a copy.
+type Beginning struct {
+	Replaces []string // the result of ResolvePurpose
+	// SkipCheck lets the node serve at its first start even if it hears another cluster.
+	SkipCheck bool
+}
+
 // BeginCluster writes the data of a new cluster with one member, the owner of the store. The state
 // of the machine becomes the new cluster's initial state; see fsm.Machine.BeginCluster. The
-// store must be new. survivor is nil unless the state is the node's own.
-func BeginCluster(store *storage.Store, machine *fsm.Machine, survivor *Survivor) error {
-	record := lifecycle.Restored(machine.ClusterID())
-	if survivor != nil {
-		record = lifecycle.Recovered(survivor.ClusterID, survivor.record)
-	}
+// store must be new.
+func BeginCluster(store *storage.Store, machine *fsm.Machine, beginning Beginning) error {
+	record := lifecycle.Record{Replaces: beginning.Replaces, Served: beginning.SkipCheck}
 	if err := members.SaveRecord(store.Stable, record); err != nil {
 		return err
 	}
@@ -87,8 +107,8 @@ type Survivor struct {
 	Unusable string
 	// Dropped, if not empty, says which data after LastIndex cannot be used because of corruption.
 	Dropped string
-
-	record lifecycle.Record
+	// Replaces has the short IDs of the clusters that the survivor's cluster replaces.
+	Replaces []string
 }
 
 // ErrIncomplete means that only a part of a survivor's data can be read. It wraps storage.ErrDamaged.
@@ -135,13 +155,12 @@ func ReadSurvivor(store *storage.Store, machine *fsm.Machine) (Survivor, error) 
 		Unusable:  identity.Unusable,
 		Dropped:   dropped,
 	}
-	if record, _ := members.ReadRecord(store.Stable); record != nil { // a corrupt one only names fewer old clusters
-		s.record = *record
-	}
+	record, _, _ := members.ReadRecord(store.Stable) // a corrupt one only names fewer old clusters
+	s.Replaces = record.Replaces
 	if s.LastIndex == 0 {
 		return s, fmt.Errorf("%s has no data of a cluster yet", identity.NodeID)
 	}
-	if isUnused(store, machine, s.LastIndex) && dropped == "" && len(store.Corruption()) == 0 {
+	if record.Stopped == nil && isUnused(store, machine, s.LastIndex) && dropped == "" && len(store.Corruption()) == 0 {
 		return s, fmt.Errorf("%s is already recovered or restored, and can be started; to compare it with other nodes, use its term, %d, and then the time of its last change, %s",
 			identity.NodeID, last.Term, counter.TimeText(machine.TimeMs()))
 	}

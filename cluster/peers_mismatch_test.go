@@ -29,6 +29,16 @@ func (p *pods) restartWith(list string, nodes ...*clustertest.Node) {
 	}
 }
 
+// restartApart is restartWith for the only members of several clusters, which would exit if they met at once.
+func (p *pods) restartApart(list string, nodes ...*clustertest.Node) {
+	for _, n := range nodes {
+		p.Isolate(n)
+	}
+	p.restartWith(list, nodes...)
+	p.waitReady(nodes...)
+	p.Heal()
+}
+
 func (p *pods) wantVoters(want []string) {
 	p.t.Helper()
 	if _, voters := p.ids(); !slices.Equal(voters, want) {
@@ -139,6 +149,13 @@ func TestSecondClusterIsNotReadyWithTheSameList(t *testing.T) {
 		p.Heal()
 		p.replicas = 3
 		first.Restart()
+		wantRefusal(p.t, first, "which one has the real data")
+
+		p.Isolate(first)
+		first.Start()
+		p.waitReady(first)
+		p.Heal()
+		p.waitSays(first, "member", "runs at n2:9101 and n3:9101")
 		neverReady := func() {
 			for range 500 {
 				if time.Sleep(10 * time.Millisecond); first.Process().Cluster().IsReady() {
@@ -165,7 +182,7 @@ func TestSecondClusterIsNotReadyWhileAPeerIsDown(t *testing.T) {
 	withRunningPods(t, 1, func(p *pods) {
 		p.restartWith("n2", p.all[1])
 		p.waitReady(p.all[1])
-		p.restartWith("n1 n2 n3", p.all[:2]...)
+		p.restartApart("n1 n2 n3", p.all[:2]...)
 		for _, n := range p.all[:2] {
 			p.waitSays(n, "member", "another cluster than that of")
 			if n.Process().Cluster().IsReady() {
@@ -183,7 +200,8 @@ func TestEmptyPeerJoinsNeitherOfTwoClusters(t *testing.T) {
 	withRunningPods(t, 1, func(p *pods) {
 		p.restartWith("n2", p.all[1])
 		p.waitReady(p.all[1])
-		p.restartWith("n1 n2 n3", p.all[:3]...)
+		p.restartApart("n1 n2 n3", p.all[:2]...)
+		p.restartWith("n1 n2 n3", p.all[2])
 		p.wantNoCluster(p.all[2])
 		p.waitSays(p.all[2], "member", "belong to different clusters")
 		p.all[1].Wipe()
@@ -291,7 +309,7 @@ func TestAdviceNamesTheSurvivorWithTheNewestLog(t *testing.T) {
 		}
 		newest.Start()
 		for _, n := range p.all {
-			p.waitSays(n, "leader", `"tally recover" on `+newest.MemberID())
+			p.waitSays(n, "leader", `"tally recover --replace" on `+newest.MemberID())
 		}
 		behind.Wipe()
 		newest.Recover()

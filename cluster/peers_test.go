@@ -237,7 +237,7 @@ func TestPeersThatLostAMajorityPointToRecover(t *testing.T) {
 		p.wipe(p.all[:2]...)
 		p.start(p.all[:2]...)
 		for _, n := range p.all[:3] {
-			p.waitSays(n, "leader", `"tally recover" on `+p.all[2].MemberID())
+			p.waitSays(n, "leader", `"tally recover --replace" on `+p.all[2].MemberID())
 		}
 		p.wantNoCluster(p.all[:2]...)
 		p.all[2].Recover()

@@ -9,7 +9,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"tally/cluster/internal/lifecycle"
 	"tally/cluster/internal/message"
 	"tally/cluster/internal/status"
 	"tally/counter"
@@ -47,7 +46,6 @@ func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
 	answers[n.config.NodeID] = self
 
 	active, held := n.machine.ActiveLevel()
-	life := n.members.Life.Load()
 	cluster := counter.Cluster{
 		ClusterID: n.identity.ClusterID(),
 		Node:      n.config.NodeID,
@@ -56,10 +54,12 @@ func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
 		Level:     int(active),
 		LevelHeld: held,
 		Members:   []counter.Member{},
-		Restore:   map[lifecycle.Phase]counter.RestoreState{lifecycle.Waiting: counter.RestoreWaiting, lifecycle.Replaced: counter.RestoreReplaced}[life.Phase],
 		Archive:   archiveOf(answers),
 	}
 	cluster.Reason, cluster.NotReady = n.notReady()
+	if cluster.Reason == counter.ReasonReplaced {
+		cluster.Restore = counter.RestoreReplaced
+	}
 	hashes := comparableHashes(answers)
 	for _, server := range n.raft.Servers() {
 		id := string(server.ID)
@@ -163,6 +163,9 @@ func (n *Node) Removed() bool { return n.members.Removed() }
 // Refuse returns a definite error while this node serves no clients, because of another cluster; see
 // the package lifecycle. Otherwise it returns nil.
 func (n *Node) Refuse() *counter.Error { return n.membership.Refuse() }
+
+// Replaces reports whether the operator has declared that this node's cluster replaces another one.
+func (n *Node) Replaces(clusterID string) bool { return n.members.Life.Load().Replaces(clusterID) }
 
 // Origin returns the ID of the cluster, and whether the cluster began with the data of another one;
 // see BeginCluster. The ID is "" until the node has data of the cluster.

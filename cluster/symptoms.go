@@ -19,6 +19,8 @@ func (n *Node) addSymptoms(symptoms *counter.Symptoms) {
 		symptoms.DiskRefusal = n.disk.RefusalText(true)
 	}
 	symptoms.PeersMismatch = n.peersMismatch()
+	life := n.members.Life.Load()
+	symptoms.OtherCluster, symptoms.UnknownAddresses = life.Conflict, life.UnknownAddresses
 	symptoms.StepDowns = n.exchange.StepDowns.Count()
 	symptoms.BrokenLink = n.links.Voter()
 	symptoms.SlowSyncs = n.speed.Get().IsStillNoticeable()

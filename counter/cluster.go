@@ -17,7 +17,7 @@ type Cluster struct {
 	NotReady string `json:"notReady,omitempty"`
 	// Reason is the code for NotReady, if that has one.
 	Reason Reason `json:"reason,omitempty"`
-	// Restore is set while that node serves no clients because of a restore. NotReady then says what to do.
+	// Restore is set while that node serves no clients because its cluster was replaced. NotReady then says what to do.
 	Restore RestoreState `json:"restore,omitempty"`
 	// Archive is nil without a continuous backup.
 	Archive *Archive `json:"archive,omitempty"`
@@ -28,14 +28,13 @@ type Reason string
 
 // Why a node is not ready.
 const (
-	ReasonNoPlace      Reason = "no_place"      // it is not yet the member that its settings ask for
-	ReasonChecking     Reason = "checking"      // it is looking for other clusters, which takes a few seconds
-	ReasonOldCluster   Reason = "old_cluster"   // it was restored, and waits for nodes of the old cluster
-	ReasonReplaced     Reason = "replaced"      // a restored cluster serves in place of its own
-	ReasonWrongCluster Reason = "wrong_cluster" // it is alone, and its settings name another cluster
-	ReasonSettings     Reason = "settings"      // its settings do not describe its cluster
-	ReasonRemoved      Reason = "removed"       // it was removed from its cluster
-	ReasonTooOld       Reason = "too_old"       // it cannot work with the version of another member
+	ReasonNoPlace    Reason = "no_place"    // it is not yet the member that its settings ask for
+	ReasonChecking   Reason = "checking"    // it is looking for other clusters, which takes a few seconds
+	ReasonOldCluster Reason = "old_cluster" // it was restored, and will not serve, because another cluster was running
+	ReasonReplaced   Reason = "replaced"    // an operator has replaced its cluster
+	ReasonSettings   Reason = "settings"    // its settings do not describe its cluster
+	ReasonRemoved    Reason = "removed"     // it was removed from its cluster
+	ReasonTooOld     Reason = "too_old"     // it cannot work with the version of another member
 )
 
 // Why a write was refused.
@@ -47,12 +46,8 @@ const (
 // RestoreState says why a node serves no clients after a restore or a recovery.
 type RestoreState string
 
-// A restored node is waiting until the old cluster has stopped. An old node is replaced while the new
-// cluster serves.
-const (
-	RestoreWaiting  RestoreState = "waiting"
-	RestoreReplaced RestoreState = "replaced"
-)
+// RestoreReplaced is the state of a node whose cluster was replaced.
+const RestoreReplaced RestoreState = "replaced"
 
 // Archive is the state of the continuous backup.
 type Archive struct {

@@ -27,6 +27,10 @@ type Symptoms struct {
 	NotReady string `json:"notReady,omitempty"`
 	// PeersMismatch says how its --peers differs from the members, or from their settings.
 	PeersMismatch string `json:"peersMismatch,omitempty"`
+	// UnknownAddresses lists the addresses in its --join or --initial-cluster that belong to no member.
+	UnknownAddresses string `json:"unknownAddresses,omitempty"`
+	// OtherCluster describes a cluster that it has just heard, and that may serve the same clients.
+	OtherCluster string `json:"otherCluster,omitempty"`
 	// DiskRefusal says why it refuses changes as the leader, for lack of disk space.
 	DiskRefusal string `json:"diskRefusal,omitempty"`
 	// Corrupt means that corruption is not repaired yet, or that a needed file was deleted.

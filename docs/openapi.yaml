@@ -1271,7 +1271,7 @@ paths:
       responses:
         "200":
           description: >-
-            The members that this node knows. While a restored node waits for the old cluster to stop, it reports no
+            The members that this node knows. While a node serves no clients around a restore, it reports no
             members and no cluster ID.
           headers:
             X-Request-Id: {$ref: "#/components/headers/RequestID"}
@@ -3216,18 +3216,15 @@ components:
           description: >-
             A code for the cause of `notReady`, if that cause has a code. Later releases may add codes. The current
             codes are `no_place` (the node is still joining), `checking` (it is looking for other clusters),
-            `old_cluster` (it was restored, and waits for the old cluster's nodes to stop), `replaced` (a restored
-            cluster has replaced its cluster), `wrong_cluster` (it is alone, and its settings name another cluster),
+            `old_cluster` (it was restored, and will not serve, because another cluster was running at its first
+            start), `replaced` (a restore or a recovery has replaced its cluster),
             `settings` (its settings do not describe its cluster), `removed` (it was removed from its cluster) and
             `too_old` (it cannot work with another member's version).
           type: string
         restore:
-          description: >-
-            Present while this node serves no clients because of a restore. `waiting` means that the node was restored
-            and waits for the old cluster to stop. `replaced` means that a restored cluster has replaced the node's own
-            cluster.
+          description: Present if this node serves no clients, because a restore or a recovery has replaced its cluster.
           type: string
-          enum: [waiting, replaced]
+          enum: [replaced]
         levelHeld:
           description: True if the level is held, so that it does not rise automatically after an upgrade.
           type: boolean
@@ -3341,6 +3338,8 @@ components:
                 properties:
                   notReady: {description: "Why the node is not ready, if that has lasted for ten seconds.", type: string}
                   peersMismatch: {description: How the node's `--peers` differs from the cluster's members., type: string}
+                  unknownAddresses: {description: The addresses in the node's `--join` or `--initial-cluster` that belong to no member., type: string}
+                  otherCluster: {description: "Another cluster that the node has just heard, and that may serve the same clients.", type: string}
                   diskRefusal: {description: "Why the node, as the leader, refuses writes.", type: string}
                   corrupt: {description: The node has corrupt or missing data that has not been repaired., type: boolean}
                   corruptionTime: {description: "When the node found corruption, if that was within the last hour.", type: string, format: date-time}

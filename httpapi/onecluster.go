@@ -52,7 +52,7 @@ func (c *call) admitCluster() *counter.Error {
 			if refusal != nil {
 				return refusal
 			}
-			if own.restored && c.handler.service.Continues(wanted) { // the client may follow
+			if replaces := c.handler.config.Replaces; replaces != nil && replaces(wanted) { // the client may follow
 				c.w.Header().Set(clusterHeader, own.header[0]+" from "+wanted)
 			}
 			return counter.Errorf(counter.WrongCluster, "this node belongs to cluster %s, not to %s; give the client the endpoints of one cluster", own.id, hint.Shorten(wanted)).WithParam(clusterHeader)

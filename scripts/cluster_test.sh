@@ -187,7 +187,7 @@ main() {
   step "the others join a migrated node, also after its old files are deleted"
   quietly "$TALLY_CLUSTER_DIR/tally" -e 127.0.0.1:${http}1 backup "$work/backup"
   # Like a migrated node, a restored one is a new cluster of its own.
-  quietly "$TALLY_CLUSTER_DIR/tally" restore "$work/backup" --node-id n2 --data-dir "$work/data"
+  quietly "$TALLY_CLUSTER_DIR/tally" restore "$work/backup" --copy --node-id n2 --data-dir "$work/data"
   quietly "$cluster" clean
   mkdir -p "$TALLY_CLUSTER_DIR/n2" "$work/data/before-migration"
   mv "$work/data" "$TALLY_CLUSTER_DIR/n2/" || fail "cannot move the data"

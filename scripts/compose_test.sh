@@ -164,7 +164,7 @@ run_single_containers() {
   step "the image, which has no shell, sets the data of a volume aside"
   local offline=(docker run --rm --interactive --volume aside:/var/lib/tally tally:0.25.0)
   for _ in once twice; do
-    quietly "${offline[@]}" restore - --data-dir /var/lib/tally <tally.backup
+    quietly "${offline[@]}" restore - --copy --data-dir /var/lib/tally <tally.backup
     quietly "${offline[@]}" set-aside --data-dir /var/lib/tally
     printed '^moved to./var/lib/tally/old/'
   done

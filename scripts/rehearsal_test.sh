@@ -38,8 +38,8 @@ main() {
   rehearse "the checklist, and a continuous backup" go_to_production
   rehearse "restore last night's backup, after a second backup" restore_last_night
   rehearse "restore from the archive to a point in time" restore_point_in_time
-  rehearse "skip step 1 on one machine" skip_set_aside 3
-  rehearse "skip step 1 on two machines" skip_set_aside 2 3
+  rehearse "skip step 1 on one machine" skip_one_set_aside
+  rehearse "skip step 1 on two machines" skip_two_set_asides
   rehearse "skip step 1 on the restored machine and another" skip_first_set_aside
   rehearse "two old machines return after a recovery" old_majority_returns
   rehearse "skip step 2" skip_restore
@@ -175,6 +175,7 @@ replace_third() {
   discard 3
   add_machine 5 n4 n3 1 2
   members=(1 2 5)
+  update_addresses
   update_safe_copy
 }
 
@@ -194,6 +195,7 @@ replace_first() {
   documented 2 backup.md "Every night" 1
   add_machine 6 n5 n1 2 5
   members=(2 5 6)
+  update_addresses
 
   # This backup of the lost machine must expire, because 14 days and 12 months have newer ones.
   shell 2 'set -a; . /etc/tally/backup.env; cd /var/lib/tally-backup
@@ -324,7 +326,7 @@ boot_without_ntp() {
 }
 
 lose_everything() {
-  local least n
+  local least n old
   least=$(last_count)
   shell "${members[0]}" 'systemctl start tally-backup.service'
   kept="$least $(($(last_count) + 1))"
@@ -344,7 +346,9 @@ lose_everything() {
 
   documented 1 backup.md "Fetch a backup" 2 SNAPSHOT_ID latest
   set_aside 1 2 3
-  documented 1 "${step2[@]}"
+  stops 1 "${step2[@]}" # a new disk does not show which cluster is meant
+  old=$(grep -oE -- '--replace=[0-9a-f]{8}' "$work/out" | head -n 1)
+  documented 1 "${step2[@]}" --replace "$old"
   start_others "${members[@]:1}"
   documented 1 backup.md "Every night" 1
   documented 1 backup.md "Update the nightly backup" 1
@@ -400,6 +404,17 @@ add_node() { # the arguments of add_machine
   documented "$1" "${steps[@]}" 4
   documented "$first" "${steps[@]}" 5
   documented "$first" backup.md "Update the nightly backup" 1
+}
+
+update_addresses() {
+  local n peers
+  peers=$(endpoints "${members[@]}")
+  for n in "${members[@]}"; do
+    documented "$n" members.md "Update the addresses" 1 10.0.0.1:9101,10.0.0.2:9101,10.0.0.5:9101 "${peers//:8101/:9101}"
+  done
+  documented "${members[0]}" upgrading.md "Restart all nodes" 1
+  shell "${members[0]}" 'tally status -o json'
+  ! grep -q unknown_address "$work/out" || fail "the settings still have an outdated address"
 }
 
 # --- Checks ----------------------------------------------------------------------

@@ -16,21 +16,40 @@ import (
 	"tally/internal/replication/storage"
 )
 
+// Purpose says whether a new cluster replaces others or is a copy.
+type Purpose = cluster.Purpose
+
+// PurposeError means that Restore or Recover has changed nothing, because the Purpose is missing or leaves a doubt.
+type PurposeError = cluster.PurposeError
+
+// Restoration is the result of Restore.
+type Restoration struct {
+	Contents fsm.Contents // state of the new cluster
+	Replaces []string     // the short IDs of the clusters that it replaces
+}
+
 // Restore creates the data directory of a node from a backup. The node is the only member of a new
-// cluster. Restore returns a summary of the restored state. If the directory has data, or the
-// backup is damaged, the directory stays as it is.
-func Restore(backup io.Reader, dir, nodeID string, logStore storage.LogStore) (fsm.Contents, error) {
-	var contents fsm.Contents
-	err := storage.Create(offline(dir, nodeID, logStore), func(store *storage.Store) error {
-		machine := fsm.NewMachine(fsm.Config{})
-		if err := machine.Restore(io.NopCloser(backup)); err != nil {
+// cluster. If the directory has data, or the backup is corrupt, the directory stays as it is.
+func Restore(backup io.Reader, dir, nodeID string, logStore storage.LogStore, purpose Purpose) (r Restoration, err error) {
+	machine := fsm.NewMachine(fsm.Config{})
+	read := func() (err error) {
+		if err = machine.Restore(io.NopCloser(backup)); err == nil {
+			r.Replaces, err = cluster.ResolvePurpose(purpose, dir, machine.ClusterID(), nil)
+		}
+		return err
+	}
+	if !purpose.IsDeclared() { // the refusal names the backup's cluster, and needs no directory
+		return Restoration{}, read()
+	}
+	err = storage.Create(offline(dir, nodeID, logStore), func(store *storage.Store) error {
+		if err := read(); err != nil {
 			return err
 		}
-		err := cluster.BeginCluster(store, machine, nil)
-		contents = machine.Contents()
+		err := cluster.BeginCluster(store, machine, cluster.Beginning{Replaces: r.Replaces})
+		r.Contents = machine.Contents()
 		return err
 	})
-	return contents, err
+	return r, err
 }
 
 // ErrUnfinished means that Restore or Recover failed, but the node may start as a new cluster.
@@ -54,6 +73,8 @@ type Recovery struct {
 	Corruption []string
 	// History says what has become of the node's history. It is "" if there is none.
 	History string
+	// Replaces has the short IDs of the clusters that the new one replaces.
+	Replaces []string
 }
 
 // Recover turns a member of a cluster that has lost its majority into a new cluster of its own. The
@@ -61,10 +82,10 @@ type Recovery struct {
 // fails or is interrupted, it can be repeated. It fails if the node is already recovered and has not
 // run since.
 //
-// Unless force is set, it fails if another member can be reached. Otherwise two clusters would
-// serve the same clients, and each would lack changes that the other has acknowledged. It also
-// fails if data is corrupt, with ErrCorrupt and the result that force would have.
-func Recover(ctx context.Context, dir string, force bool) (Recovery, error) {
+// Unless force is set, a replacement fails if another member can be reached, because the old cluster
+// may still be acknowledging changes. force also skips the check of the node's first start. Without force,
+// Recover fails if data is corrupt, with ErrCorrupt and the result that force would have.
+func Recover(ctx context.Context, dir string, purpose Purpose, force bool) (Recovery, error) {
 	nodeID, logStore, err := storage.Owner(dir)
 	if err != nil {
 		return Recovery{}, err
@@ -80,7 +101,10 @@ func Recover(ctx context.Context, dir string, force bool) (Recovery, error) {
 			return err
 		}
 		r.Contents, r.Corruption = machine.Contents(), old.Corruption()
-		err = r.CheckAlone(ctx, force)
+		if r.Replaces, err = cluster.ResolvePurpose(purpose, dir, r.Survivor.ClusterID, &r.Survivor); err != nil {
+			return err
+		}
+		err = r.CheckAlone(ctx, force || purpose.Copy)
 		if !force && (r.Survivor.Dropped != "" || len(r.Corruption) > 0) {
 			err = errors.Join(ErrCorrupt, err)
 		}
@@ -88,7 +112,7 @@ func Recover(ctx context.Context, dir string, force bool) (Recovery, error) {
 			return err
 		}
 		last := machine.AppliedIndex()
-		if err := cluster.BeginCluster(replacement, machine, &r.Survivor); err != nil {
+		if err := cluster.BeginCluster(replacement, machine, cluster.Beginning{Replaces: r.Replaces, SkipCheck: force}); err != nil {
 			return err
 		}
 		r.Contents, r.History = machine.Contents(), heir.handOver(last)

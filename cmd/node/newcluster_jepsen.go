@@ -45,7 +45,8 @@ func beginCluster(command, dir string) error {
 	if err != nil {
 		return err
 	}
-	machine := j.Observe(fsm.NewMachine(fsm.Config{}))
+	state := fsm.NewMachine(fsm.Config{})
+	machine := j.Observe(state)
 	if command == "recover" {
 		store, err := storage.Open(storage.Config{
 			Dir: dir, NodeID: id, LogStore: logStore, HighestLevel: uint8(fsm.HighestLevel),
@@ -58,7 +59,7 @@ func beginCluster(command, dir string) error {
 			return err
 		}
 		// With force, because proxies may listen at the addresses of the lost members.
-		recovered, err := server.Recover(context.Background(), dir, true)
+		recovered, err := server.Recover(context.Background(), dir, server.Purpose{Replace: true}, true)
 		fmt.Println(recovered.Contents.Index)
 		return err
 	}
@@ -69,8 +70,8 @@ func beginCluster(command, dir string) error {
 	if err := errors.Join(machine.Restore(io.NopCloser(bytes.NewReader(backup))), j.NewCluster(), os.RemoveAll(dir)); err != nil {
 		return err
 	}
-	restored, err := server.Restore(bytes.NewReader(backup), dir, id, logStore)
-	fmt.Println(restored.Index)
+	restored, err := server.Restore(bytes.NewReader(backup), dir, id, logStore, server.Purpose{Replace: true, IDs: []string{state.ClusterID()}})
+	fmt.Println(restored.Contents.Index)
 	return err
 }
 

@@ -65,7 +65,7 @@ Exit codes:
                about slow disks, late watchers, elections and timeouts
   2  CRITICAL  no node answers, there is no leader, too few voters answer for a quorum, --state-bytes-max
                is reached, a disk is full, data is corrupt or differs between nodes, the nodes belong to two
-               clusters, a restored node waits for the old cluster to stop, a restore has replaced a node's
+               clusters, a restored node has found the old cluster running, a restore has replaced a node's
                cluster, log time is 10 minutes or more ahead of the clocks, or the probe failed
   3  UNKNOWN   the check was not possible: wrong arguments, or no permission
 

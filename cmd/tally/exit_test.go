@@ -46,7 +46,7 @@ func TestAdviceNamesNoMissingKey(t *testing.T) {
 }
 
 func TestInterruptWhileABackupIsRead(t *testing.T) {
-	for _, line := range []string{"backup --check -", "restore - --data-dir " + t.TempDir()} {
+	for _, line := range []string{"backup --check -", "restore - --copy --data-dir " + t.TempDir()} {
 		stalled, writer := io.Pipe()
 		t.Cleanup(func() { _ = writer.Close() })
 		ctx, cancel := context.WithCancel(t.Context())

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,8 +16,7 @@ import (
 
 // nextSteps tells the user how to proceed after restore, recover or migrate. Each line is complete.
 const nextSteps = `The result is a new cluster that has only this node.
-If this is only a test, leave the other nodes alone.
-Otherwise, stop each of them and run "tally set-aside" for it, unless you have done that already.
+If it takes the place of the old one, stop each of the other nodes and run "tally set-aside" for it, unless you have done that already.
 Then start this node, and then the others, all with the settings that they had.
 To listen on an address other than loopback, a node needs TLS and tokens, or --insecure.`
 
@@ -28,6 +28,9 @@ func (p *program) restoreCommand() *cobra.Command {
 		Long: `Create the data directory of a node with the content of a backup. The node must be stopped, and have no data.
 If it has data, first run "tally set-aside".
 
+` + purposeHelp + `
+--replace needs no ID if the data that is set aside in the directory shows which cluster is meant.
+
 An archive is the nodes' --backup-to location. Its newest state is restored, unless --until selects an earlier point in time.
 Each cluster writes to its own folder in the archive, called a series. If there are several, add /SERIES to the location.
 "tally backup --check" lists the series, and the times that can be restored.
@@ -38,17 +41,20 @@ its clock first. Counters, holds and contributions then expire when they would h
 ` + nextSteps + `
 
 Run it as the user of the node. With "-" the backup is read from standard input.`,
-		Example: `  tally restore tally.backup --config /etc/tally/tally.yaml
-  tally restore tally.backup --node-id n1 --data-dir /var/lib/tally
+		Example: `  tally restore tally.backup --replace --config /etc/tally/tally.yaml
 
-  # The state before a mistake
-  tally restore /mnt/archive --until 2030-01-01T14:02:00Z --node-id n1 --data-dir new1
+  # On a new disk
+  tally restore tally.backup --replace=5f3a9c1e --node-id n1 --data-dir /var/lib/tally
+
+  # A copy of the state before a mistake
+  tally restore /mnt/archive --copy --until 2030-01-01T14:02:00Z --node-id n1 --data-dir new1
 
   # After a clock was ahead
-  tally restore tally.backup --reset-time --node-id n1 --data-dir new1`,
-		Args: arguments(1, 1, "FILE|ARCHIVE --data-dir DIR"),
+  tally restore tally.backup --replace --reset-time --config /etc/tally/tally.yaml`,
+		Args: arguments(1, 1, "FILE|ARCHIVE --replace[=ID]|--copy --data-dir DIR"),
 	}
 	nodeFlags(c, &config)
+	flags := addPurposeFlags(c)
 	from := p.sourceFlags(c).withUntil(c)
 	c.Flags().StringVar(&config.NodeID, "node-id", config.NodeID, "`ID` of the node")
 	c.Flags().StringVar((*string)(&config.LogStore), "log-store", string(config.LogStore), "format of the node's Raft log on disk: wal or boltdb, as for tally serve")
@@ -70,6 +76,10 @@ Run it as the user of the node. With "-" the backup is read from standard input.
 		if err := config.LogStore.Check(); err != nil {
 			return usageError{err}
 		}
+		purpose, err := flags.read(config)
+		if err != nil {
+			return err
+		}
 		file, err := from.open(c.Context(), args[0])
 		if err != nil {
 			return err
@@ -82,16 +92,20 @@ Run it as the user of the node. With "-" the backup is read from standard input.
 			}
 			defer func() { _ = backup.Close() }() // a pipe cannot fail to close
 		}
-		restored, err := server.Restore(backup, config.DataDir, config.NodeID, config.LogStore)
+		restored, err := server.Restore(backup, config.DataDir, config.NodeID, config.LogStore, purpose)
 		if err != nil {
-			return fmt.Errorf("cannot restore %s: %w", args[0], err)
+			return cmp.Or(explainPurpose(c, args, err), fmt.Errorf("cannot restore %s: %w", args[0], err))
 		}
 		for _, note := range notes {
 			fmt.Fprintln(p.Stderr, note)
 		}
-		p.warnOfFutureTime(restored)
-		value := newContents(restored)
-		return p.print(document{value: value, header: contentsHeader, rows: append(value.rows(), value.lastRows()...), note: nextSteps})
+		p.warnOfFutureTime(restored.Contents)
+		value := struct {
+			contents
+			Replaces []string `json:"replaces,omitempty"`
+		}{newContents(restored.Contents), restored.Replaces}
+		rows := slices.Concat(value.rows(), [][]string{replacesRow(value.Replaces)}, value.lastRows())
+		return p.print(document{value: value, header: contentsHeader, rows: rows, note: stepsAfter(value.Replaces)})
 	}
 	return c
 }
@@ -107,20 +121,24 @@ command says what it knows about them.
 If several nodes are left, run it for each, and compare the rows "last entry". Start only the node with the highest
 term there, or with the highest index if the terms are equal.
 
-Stop all nodes first: the command refuses to work while it can reach another member.
+` + purposeHelp + `
+--replace always includes the node's own cluster. Stop all nodes first, because it is refused while another member can be reached.
 
 If the data is corrupt, the command says what it can keep and what it would drop, and continues only with --force.
 
 ` + nextSteps + `
 
 Make sure that the lost nodes stay stopped. A majority of them would accept writes for as long as it cannot reach the new cluster.`,
-		Example: `  tally recover --config /etc/tally/tally.yaml
-  tally recover --data-dir /var/lib/tally`,
-		Args: arguments(0, 0, "--data-dir DIR"),
+		Example: `  tally recover --replace --config /etc/tally/tally.yaml
+
+  # On a clone of a node's machine
+  tally recover --copy --data-dir /var/lib/tally`,
+		Args: arguments(0, 0, "--replace[=ID]|--copy --data-dir DIR"),
 	}
 	var config server.Config
 	nodeFlags(c, &config)
-	force := c.Flags().Bool("force", false, "continue although data is corrupt, or something answers at the address of another member")
+	flags := addPurposeFlags(c)
+	force := c.Flags().Bool("force", false, "continue although data is corrupt, or something answers at the address of another member, now or at the node's first start")
 	// The history that a recovered node keeps is ordered by log time, which therefore cannot go back.
 	reset := c.Flags().Bool("reset-time", false, "refused, with advice")
 	c.Flags().Lookup("reset-time").Hidden = true
@@ -131,7 +149,11 @@ Make sure that the lost nodes stay stopped. A majority of them would accept writ
 		if err := p.readNodeConfig(c, &config); err != nil {
 			return err
 		}
-		r, err := server.Recover(c.Context(), config.DataDir, *force)
+		purpose, err := flags.read(config)
+		if err != nil {
+			return err
+		}
+		r, err := server.Recover(c.Context(), config.DataDir, purpose, *force)
 		if errors.Is(err, server.ErrMembersRun) {
 			err = fmt.Errorf("%w\nIf a quorum of the voters can run, do not recover: start this node again instead. Otherwise stop the other nodes first.\nIf these addresses now belong to something other than this cluster's nodes, add --force", err)
 		}
@@ -141,7 +163,7 @@ Make sure that the lost nodes stay stopped. A majority of them would accept writ
 			err = fmt.Errorf("%w\nA node can be replaced only while the cluster has a quorum. Without a quorum, keep this directory: it may be the last copy.\nRecover another node, or run tally restore with a backup or with the newest snapshots/*/state.bin that is intact", err)
 		}
 		if err != nil {
-			return fmt.Errorf("cannot recover: %w", err)
+			return cmp.Or(explainPurpose(c, nil, err), fmt.Errorf("cannot recover: %w", err))
 		}
 		p.warnOfFutureTime(r.Contents)
 		return p.print(recoveryDocument(r))
@@ -176,16 +198,18 @@ func recoveryDocument(r server.Recovery) document {
 		Node string `json:"node"`
 		contents
 		OldClusterID string            `json:"oldClusterId"`
+		Replaces     []string          `json:"replaces,omitempty"`
 		LastTerm     uint64            `json:"lastTerm"`
 		LastEntry    uint64            `json:"lastEntry"`
 		Ahead        map[string]uint64 `json:"ahead"`
 		Missing      string            `json:"missing"`
 		Dropped      string            `json:"dropped,omitempty"`
 		History      string            `json:"history,omitempty"`
-	}{r.NodeID, newContents(r.Contents), r.Survivor.ClusterID, r.Survivor.LastTerm, r.Survivor.LastIndex, r.Survivor.Ahead, missing(r), dropped(r), r.History}
+	}{r.NodeID, newContents(r.Contents), r.Survivor.ClusterID, r.Replaces, r.Survivor.LastTerm, r.Survivor.LastIndex, r.Survivor.Ahead, missing(r), dropped(r), r.History}
 	rows := append([][]string{{"node", r.NodeID}}, value.rows()...)
 	rows = append(rows,
 		[]string{"old cluster", value.OldClusterID},
+		replacesRow(r.Replaces),
 		[]string{"last entry", fmt.Sprintf("term %d, index %d", value.LastTerm, value.LastEntry)},
 		[]string{"missing", value.Missing})
 	if value.Dropped != "" {
@@ -194,7 +218,7 @@ func recoveryDocument(r server.Recovery) document {
 	if value.History != "" {
 		rows = append(rows, []string{"history", value.History})
 	}
-	return document{value: value, header: contentsHeader, rows: append(rows, value.lastRows()...), note: nextSteps}
+	return document{value: value, header: contentsHeader, rows: append(rows, value.lastRows()...), note: stepsAfter(r.Replaces)}
 }
 
 // missing says which changes of the old cluster may be missing.

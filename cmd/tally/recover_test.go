@@ -88,10 +88,10 @@ func TestLostMajorityUnderLoad(t *testing.T) {
 	// After Ctrl-C, running members would seem to be down.
 	interrupted, interrupt := context.WithCancel(ctx)
 	interrupt()
-	if _, err := server.Recover(interrupted, nodes[0].DataDir, false); !errors.Is(err, context.Canceled) {
+	if _, err := server.Recover(interrupted, nodes[0].DataDir, server.Purpose{Replace: true}, false); !errors.Is(err, context.Canceled) {
 		t.Fatalf("an interrupted recovery: %v", err)
 	}
-	if _, err := server.Recover(ctx, nodes[0].DataDir, false); err != nil {
+	if _, err := server.Recover(ctx, nodes[0].DataDir, server.Purpose{Replace: true}, false); err != nil {
 		t.Fatal(err)
 	}
 	check := func(what string, n *launch.Node, least, most func(i int) int64) {
@@ -116,7 +116,7 @@ func TestLostMajorityUnderLoad(t *testing.T) {
 	restored := nodes[1]
 	restored.DataDir = filepath.Join(t.TempDir(), "restored")
 	restored.Command = alone(restored)
-	if _, err := server.Restore(&backup, restored.DataDir, restored.ID, server.Default().LogStore); err != nil {
+	if _, err := server.Restore(&backup, restored.DataDir, restored.ID, server.Default().LogStore, server.Purpose{Copy: true}); err != nil {
 		t.Fatal(err)
 	}
 	check("restored", restored, func(i int) int64 { return least[i] }, func(i int) int64 { return most[i] })

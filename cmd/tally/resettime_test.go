@@ -66,10 +66,10 @@ func TestRestoreAfterAClockWasAhead(t *testing.T) {
 			}
 			wantKey("a new key in the old cluster", time.Now(), counter.IdempotencyKeyExpired)
 			tally("backup " + backup)
-			if output := tally("restore " + backup + " --data-dir " + filepath.Join(dir, "plain")); !strings.Contains(output, "with --reset-time") {
+			if output := tally("restore " + backup + " --copy --data-dir " + filepath.Join(dir, "plain")); !strings.Contains(output, "with --reset-time") {
 				t.Errorf("a plain restore does not warn: %s", output)
 			}
-			if output := tally("restore " + backup + " --reset-time --data-dir " + newDir); strings.Contains(output, "warning") {
+			if output := tally("restore " + backup + " --copy --reset-time --data-dir " + newDir); strings.Contains(output, "warning") {
 				t.Errorf("the restore warns: %s", output)
 			}
 
@@ -107,7 +107,7 @@ func TestResetTimeIsRefusedWhereItCannotWork(t *testing.T) {
 	backup, data := filepath.Join(dir, "backup"), filepath.Join(dir, "data")
 	mustRun(t, "", "-e", startAt(t, t.TempDir(), -time.Hour).URL(), "backup", backup)
 	for want, args := range map[string][]string{
-		"cannot be set back to this machine's time": {"restore", backup, "--reset-time"},
+		"cannot be set back to this machine's time": {"restore", backup, "--copy", "--reset-time"},
 		"--keep-deadlines needs --reset-time":       {"restore", backup, "--keep-deadlines"},
 		"recover cannot reset the time":             {"recover", "--reset-time"},
 	} {
@@ -136,7 +136,7 @@ func TestResetTimeFromAnArchiveWarnsOfEvictedKeys(t *testing.T) {
 		cluster, err := n.Client().Cluster(t.Context())
 		return err == nil && cluster.Archive != nil && cluster.Archive.Revision >= last.Revision
 	})
-	output := mustRun(t, "", "restore", archive, "--reset-time", "--data-dir", t.TempDir())
+	output := mustRun(t, "", "restore", archive, "--copy", "--reset-time", "--data-dir", t.TempDir())
 	for _, want := range []string{"log time was set back", "start the clients after", "had already evicted idempotency keys"} {
 		if !strings.Contains(output, want) {
 			t.Errorf("%q is missing from %s", want, output)

@@ -25,7 +25,7 @@ interrupted, the node refuses to start until you have run the command again.
 
 A restore has three steps, and changes no settings:
   1. On every machine, stop the node and run this command.
-  2. On one machine, run "tally restore", and start the node if that has succeeded.
+  2. On one machine, run "tally restore --replace", and start the node if that has succeeded.
   3. On the other machines, run this command with --check, and start the node if that has succeeded.
 
 Until you remove the folder "old", the node does not start an empty cluster. It can still join a cluster, or use
@@ -96,7 +96,7 @@ func setAsideDocument(dir, folder string) document {
 		rows = append(rows, []string{"moved to", folder},
 			// Any start of the node makes files with the same names, which "mv -n" would silently keep.
 			[]string{"to go back", fmt.Sprintf("stop the node, and run: tally set-aside --data-dir %s && mv -n %s/* %[1]s/", shellWord(filepath.Clean(dir)), shellWord(folder))},
-			[]string{"then", `if a restored cluster has run meanwhile, use "tally recover", so that revisions do not go back`})
+			[]string{"then", `if a restored cluster has run meanwhile, use "tally recover --replace", so that revisions do not go back`})
 	}
 	return document{value: value, header: []string{"SET ASIDE", ""}, rows: rows}
 }

@@ -3,32 +3,44 @@
 # would jump more than once if two clusters acknowledged writes.
 # shellcheck shell=bash disable=SC2016,SC2034,SC2154
 
-# The forgotten nodes keep running, and two of them are still a quorum.
-skip_set_aside() { # numbers of the forgotten machines
-  local n restore starts=()
+# The forgotten node keeps running, but has no quorum.
+skip_one_set_aside() {
+  take_backup
+  set_aside 1 2
+  await "the forgotten node has no leader" has_no_leader 3
+  documented 1 "${step2[@]}"
+  await "the old node says what to do" status_says 3 'has replaced its cluster.*tally set-aside'
+  stops 3 "${step3[@]}"
+  printed 'holds the data of n3'
+  set_aside 3
+  start_others 2 3
+}
+
+has_no_leader() { ! try 1 "tally -e 10.0.0.$1:8101 wait --writable --timeout 0"; }
+
+# The forgotten nodes keep running, and are still a quorum.
+skip_two_set_asides() {
+  local n restore old
   take_backup
   set_aside 1
-  [ $# -eq 2 ] || set_aside 2
+  counting_continues
   paste_and_leave 1 "${step2[@]}"
   restore=$!
-  for n in "$@"; do
-    await "the restored node names n$n" status_says 1 "stop the old nodes .*n$n at 10.0.0.$n:9101"
+  await "the restored node names an old one" status_says 1 'will not serve, because n[23] at'
+  for n in 2 3; do
     stops "$n" "${step3[@]}"
     printed "holds the data of n$n"
   done
   refuses_writes 1 'stop the old nodes'
   shell 1 '! tally check'
-  printed '^TALLY CRITICAL - n1 was restored .*next: .*otherwise stop the old nodes'
-  [ $# -eq 1 ] || counting_continues
+  printed '^TALLY CRITICAL - n1 was restored .*next: .*stop the old nodes'
+  old=$(grep -oE -- '--replace=[0-9a-f]{8}' "$work/out" | head -n 1)
+  counting_continues
 
-  set_aside "$@"
-  refuses_writes 1 'and start them again'
-  for n in 2 3; do
-    paste_and_leave "$n" "${step3[@]}"
-    starts+=($!)
-  done
-  for n in "$restore" "${starts[@]}"; do wait "$n" || fail "a step did not succeed after the old nodes had come back"; done
-  become_admin
+  set_aside 2 3
+  documented 1 backup.md "A majority is lost for good" 1 --replace "$old"
+  wait "$restore" || true # the start of step 2 was interrupted
+  start_others 2 3
 }
 
 # The forgotten nodes are down, so the restored node cannot see them.
@@ -67,7 +79,7 @@ old_majority_returns() {
     refuses_writes "$n" 'has replaced its cluster'
   done
   shell 1 '! tally check'
-  printed '^TALLY CRITICAL - .*has replaced its cluster.*next: if that was a mistake, stop n1'
+  printed '^TALLY CRITICAL - .*has replaced its cluster.*next: to keep the new cluster'
   counting_continues
   set_aside 2 3
   start_others 2 3
@@ -101,7 +113,7 @@ repeat_restore() {
   stops 1 "${step2[@]}"
   cp "$work/1/root/root/tally.backup" "$work/2/root/root/"
   paste_and_leave 2 "${step2[@]}"
-  await "the second restored node names the first" status_says 2 'if that was a mistake.*n1 at 10.0.0.1:9101'
+  await "the second restored node names the first" status_says 2 'will not serve, because n1 at 10.0.0.1:9101'
   refuses_writes 2 'n1 at'
   set_aside 2
 

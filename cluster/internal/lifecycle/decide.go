@@ -22,11 +22,10 @@ type decision struct {
 }
 
 // Decide returns a node's state, and what it does next. It may be called at any moment of a round, and
-// again with the same answers. It returns an action only if the round is complete.
+// again with the same answers. It returns an action other than Exit only if the round is complete.
 func Decide(previous State, f Facts) (State, Action) {
 	d := decision{f, previous}
-	d.next.clusterID, d.next.index, d.next.SetAside = f.ClusterID, f.LastIndex, f.SetAside
-	d.next.isAlone = f.isOnlyMember()
+	d.next.index, d.next.SetAside = f.LastIndex, f.SetAside
 	for _, call := range f.Calls {
 		if call.Err != nil {
 			d.next.refusal, d.next.refusalAt = call.Err.Error(), f.Now
@@ -42,9 +41,14 @@ func Decide(previous State, f Facts) (State, Action) {
 		action = d.followInitialCluster()
 	}
 	if f.hasData() {
-		d.checkSettings()
-		d.checkRestore()
+		misplaced := d.checkSettings()
+		d.checkOtherClusters()
+		if misplaced != nil && d.next.Phase != Stopped {
+			action = Action{Kind: Exit, Err: misplaced}
+		}
 	}
+	d.next.isNew = d.isNewlyRestored()
+	d.next.isIdle = d.next.Phase == Stopped || f.Leader == "" && !f.isOnlyMember()
 	return d.next, action
 }
 
@@ -52,17 +56,9 @@ func Decide(previous State, f Facts) (State, Action) {
 func Probes(s State, f Facts) Probe {
 	d := decision{f, s}
 	probe := Probe{Status: d.statusProbes()}
-	if !f.hasData() {
-		return probe
+	if f.hasData() {
+		probe.Hello = without(slices.Concat(f.otherMembers(), d.unexplained()), union(f.Reachable, f.PeerAddr)...)
 	}
-	addresses := slices.Concat(f.otherMembers(), d.watched())
-	if f.isRestored() {
-		addresses = slices.Concat(addresses, f.listed(), s.Record.Lineage.Named)
-	}
-	for _, old := range s.Record.Heard {
-		addresses = append(addresses, old.Address)
-	}
-	probe.Hello = without(without(addresses, f.PeerAddr), f.Reachable...)
 	return probe
 }
 
@@ -73,6 +69,8 @@ func (d *decision) statusProbes() []string {
 	case d.Peers != nil && !d.hasPlace():
 		return union(d.listed(), without(d.otherMembers(), d.PeerAddr)...)
 	case len(d.InitialCluster) > 0 && !d.isInitialMember():
+		return d.listed()
+	case len(d.Join) > 1 && len(d.SetAsideClusters) > 0: // see successors
 		return d.listed()
 	case d.hasData() && d.Leader == "": // if all members have moved at once, they find each other only there
 		return d.listed()

@@ -38,8 +38,8 @@ func (d *decision) followInitialCluster() Action {
 	case d.hasData() && d.Leader != "": // the listed nodes may be gone by now
 		return d.try(Joining, Action{Kind: AskToJoin, Voter: true}, "asking the leader for a vote")
 	}
-	restored := slices.DeleteFunc(slices.Clone(d.Statuses), func(a Answer) bool { return !d.mayJoinRestored(a) })
-	// A node that waits for the old cluster to stop admits no member.
+	restored := d.restoredToJoin()
+	// A node that is making its first check admits no member.
 	if via, found := find(restored, func(a Answer) bool { return a.Info.Serving }); found {
 		d.next.Record.Joining = true
 		return d.try(Joining, Action{Kind: AskToJoin, Via: via.Address, Voter: true}, "waiting for the log of "+via.Hello.NodeID)
@@ -53,14 +53,20 @@ func (d *decision) followInitialCluster() Action {
 	return d.formInitialCluster()
 }
 
-// mayJoinRestored reports whether an answer comes from a member of a restored cluster that this node should
-// join. A node with another ID than the listed one counts only after a set-aside: it has then replaced
-// the listed node, and otherwise the list may have a typo.
-func (d *decision) mayJoinRestored(a Answer) bool {
-	joining := d.next.Record.Joining
-	isWanted := a.Hello.NodeID == d.listedID(a.Address) || d.SetAside || joining
-	hasPlan := !joining && d.ClusterID != "" // it is an initial member of the cluster of that plan
-	return a.Err == nil && a.Info.LastIndex >= fsm.LogStartInterval && isWanted && !hasPlan
+// restoredToJoin returns the answers of the members of a restored cluster that this node should join. A node
+// with another ID than the listed one counts only if its cluster replaces one that was set aside here.
+// Otherwise the list may have a typo, or the address may have passed to another cluster.
+func (d *decision) restoredToJoin() []Answer {
+	if d.ClusterID != "" && !d.next.Record.Joining { // it is an initial member of the cluster of a plan
+		return nil
+	}
+	if successors := d.successors(); len(successors) > 0 {
+		return successors
+	}
+	return slices.DeleteFunc(slices.Clone(d.Statuses), func(a Answer) bool {
+		isWanted := a.Hello.NodeID == d.listedID(a.Address) || d.ClusterID != "" // then other clusters refuse to answer
+		return a.Err != nil || a.Info.LastIndex < fsm.LogStartInterval || !isWanted
+	})
 }
 
 func (d *decision) listedID(address string) string {

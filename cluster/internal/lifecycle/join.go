@@ -22,7 +22,7 @@ func (d *decision) followJoin() Action {
 		d.next.joined = true
 	}
 	if d.Outcome != nil && d.Outcome.Err == nil {
-		d.next.joined, d.next.Settled = true, true
+		d.next.joined = true
 	}
 	switch {
 	case d.next.joined:
@@ -36,6 +36,9 @@ func (d *decision) followJoin() Action {
 		return d.try(Joining, Action{Kind: AskToJoin, Voter: !d.NonVoter}, "asking the leader to let this node join")
 	}
 	via := d.Join[d.next.attempts%len(d.Join)]
+	if successors := d.successors(); len(successors) > 0 {
+		via = successors[d.next.attempts%len(successors)].Address
+	}
 	d.next.attempts++
 	return d.try(Joining, Action{Kind: AskToJoin, Via: via, Voter: !d.NonVoter}, d.explain("asking "+via+" to let this node join"))
 }

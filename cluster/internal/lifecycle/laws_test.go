@@ -5,20 +5,22 @@ import (
 	"slices"
 
 	"tally/cluster/internal/lifecycle"
-	"tally/counter"
 )
 
-// book is what an observer knows who sees all machines. It shares nothing with the nodes' records.
+// book is what the operator knows: the commands that were typed, and what the machines have done. It reads none
+// of the nodes' records.
 type book struct {
-	lay    [machineCount]clusterSet // the clusters whose data has lain in each directory
-	heard  [32][machineCount]bool   // by restored cluster and address: an old node that has not come back
-	served clusterSet               // the clusters that have ended their wait
-	// must has the clusters that each cluster was certainly meant to replace. may adds those that it has
-	// learned of in other ways, such as from the cluster from which it was recovered.
+	// By cluster: must has the clusters that its command certainly replaces. may adds those that the operator
+	// cannot be surprised about, because their data lay on that machine, or a named cluster had replaced them.
 	must, may [32]clusterSet
-	source    [32]clusterSet // the cluster from which the data of each restore came
-	named     [32][]string   // the addresses in the settings of each restore
-	problem   string
+	founder   [32]string // by cluster: the incarnation of its restored or recovered node
+	served    clusterSet
+
+	// By machine, for the data that it has now:
+	stopped  [machineCount]string   // its incarnation, once it has said that it never serves again
+	settings [machineCount][]string // with which it has last been a member
+
+	problem string
 }
 
 func (b *book) fail(format string, arguments ...any) {
@@ -27,189 +29,131 @@ func (b *book) fail(format string, arguments ...any) {
 	}
 }
 
-func (w *world) noteSetAside(i int) { w.book.lay[i] |= 1 << w.machines[i].cluster }
-
-// noteJoin counts the former clusters of a machine that the restore has named, and otherwise only the source.
-func (w *world) noteJoin(i, cluster int) {
-	b := &w.book
-	if b.may[cluster] |= b.lay[i]; slices.Contains(b.named[cluster], w.machines[i].address) {
-		b.must[cluster] |= b.lay[i]
-	}
-	b.must[cluster] |= b.lay[i] & b.source[cluster]
-}
-
-func (w *world) noteRestore(i, cluster, source int) {
+// noteCommand notes what a restore or a recovery on a machine has declared.
+func (w *world) noteCommand(i, cluster int, isRecovery bool, typed flags) {
 	b, m := &w.book, &w.machines[i]
-	b.source[cluster] = 1 << source
-	w.noteSetAside(i)
-	b.must[cluster], b.may[cluster], b.named[cluster] = b.lay[i], b.must[m.cluster]|b.may[m.cluster], m.named()
-	for k := range w.machines {
-		if other := &w.machines[k]; k != i && slices.Contains(m.named(), other.address) {
-			b.must[cluster] |= 1 << other.cluster
-		}
-	}
-}
-
-// noteHeard follows what a node that has never served has heard.
-func (w *world) noteHeard(i int, f lifecycle.Facts) {
-	b, own := &w.book, w.machines[i].cluster
-	if own <= production || b.served.has(own) {
+	b.founder[cluster] = fmt.Sprint("later-", w.serial+1)
+	if typed.isCopy {
 		return
 	}
-	for _, a := range slices.Concat(f.Hellos, f.Calls) {
-		at, other := slices.Index(addresses, a.Address), slices.Index(clusterIDs, a.Hello.ClusterID)
-		if at >= 0 && a.Err == nil && a.Contact != lifecycle.Asks {
-			b.heard[own][at] = other != 0 && other != own
-		}
-		b.may[own] |= 1 << other
+	must, may := typed.named, clusterSet(0)
+	if isRecovery {
+		must |= 1 << m.cluster
 	}
-}
-
-// observe checks the laws that hold at every moment.
-func (w *world) observe() {
-	b := &w.book
-	for i := range w.machines {
-		m := &w.machines[i]
-		if !m.running {
-			continue
-		}
-		if m.state.Phase == lifecycle.Waiting && b.served.has(m.cluster) {
-			b.fail("law 4: %s waits again, although it has served", m.id)
-		}
-		if m.state.Phase == lifecycle.Replaced && !w.hasSuccessor(m.cluster) {
-			b.fail("law 2: no cluster was meant to replace that of %s, which says: %s", m.id, m.state.Detail)
-		}
-		if m.state.Phase == lifecycle.Misplaced && len(m.servers) > 1 {
-			b.fail("law 5: one node's settings stop a member of a larger cluster")
-		}
-		if m.cluster != 0 && m.state.Phase != lifecycle.Waiting && !b.served.has(m.cluster) {
-			b.served |= 1 << m.cluster
-			if slices.Contains(b.heard[m.cluster][:], true) {
-				b.fail("law 1: %s no longer waits, although an old node has not come back", m.id)
-			}
+	for _, old := range m.folders {
+		if !isRecovery && typed.named == 0 {
+			must |= 1 << old.cluster
+		} else if isRecovery && b.may[old.cluster].has(m.cluster) { // it goes back to the old data
+			may |= 1 << old.cluster
 		}
 	}
+	may |= must
+	for earlier := range cluster {
+		if may.has(earlier) {
+			b.may[cluster] |= b.may[earlier]
+		}
+	}
+	b.must[cluster], b.may[cluster] = must, b.may[cluster]|may
 }
 
-func (w *world) hasSuccessor(old int) bool {
+// isDeclaredReplaced reports whether a command has named a cluster, and the result has served.
+func (w *world) isDeclaredReplaced(old int) bool {
 	for cluster := range w.clusters + 1 {
-		if cluster != old && (w.book.must[cluster] | w.book.may[cluster]).has(old) {
+		if w.book.served.has(cluster) && w.book.may[cluster].has(old) {
 			return true
 		}
 	}
 	return false
 }
 
-// checkCalm checks the laws that hold once the nodes have had a few seconds to call each other.
+// noteState checks each state that a node publishes.
+func (w *world) noteState(i int) {
+	b, m := &w.book, &w.machines[i]
+	isStopped := m.state.Phase == lifecycle.Stopped
+	switch {
+	case m.cluster == 0:
+	case !isStopped && b.stopped[i] == m.incarnation:
+		b.fail("a stop is not final: %s has stopped, and is back without an operator", m.id)
+	case isStopped && b.served.has(m.cluster) && !w.isDeclaredReplaced(m.cluster):
+		b.fail("a cluster stops that nobody has replaced: %s", m.state.Detail)
+	case isStopped:
+		b.stopped[i] = m.incarnation
+	case !m.state.Refuses():
+		b.served, b.settings[i] = b.served|1<<m.cluster, m.named()
+	case b.served.has(m.cluster) && !w.hasNewSettings(i):
+		b.fail("a cluster stops that nobody has replaced: %s", m.state.Detail)
+	}
+	for cluster := range w.clusters + 1 {
+		if cluster > 0 && m.state.Replaces(clusterIDs[cluster]) && !b.may[m.cluster].has(cluster) {
+			b.fail("%s invites the clients of a cluster that it does not replace", m.id)
+		}
+	}
+}
+
+// hasNewSettings reports whether a cluster's only member has an address in its settings with which it has never run.
+func (w *world) hasNewSettings(i int) bool {
+	m := &w.machines[i]
+	return len(m.servers) == 1 && slices.ContainsFunc(m.named(), func(a string) bool { return !slices.Contains(w.book.settings[i], a) })
+}
+
+func (w *world) noteExit(i int) {
+	if m := &w.machines[i]; w.book.served.has(m.cluster) && !w.hasNewSettings(i) {
+		w.book.fail("a cluster stops that nobody has replaced: %s exits", m.id)
+	}
+}
+
+// noteJoin checks step 3: a node joins the restored node that its settings name, and not a copy beside it.
+func (w *world) noteJoin(i, cluster int) {
+	b, m := &w.book, &w.machines[i]
+	replacesOwn := func(sets *[32]clusterSet, cluster int) bool {
+		return slices.ContainsFunc(m.folders, func(old folder) bool { return sets[cluster].has(old.cluster) })
+	}
+	for _, address := range m.named() {
+		k := w.dial(i, address)
+		if k < 0 || m.cluster != 0 || replacesOwn(&b.may, cluster) {
+			continue
+		}
+		if other := &w.machines[k]; b.founder[other.cluster] == other.incarnation && replacesOwn(&b.must, other.cluster) {
+			b.fail("a node joins the wrong cluster: the settings of %s name %s, which replaces its cluster", m.id, other.id)
+		}
+	}
+}
+
+func (w *world) noteBootstrap(i int) {
+	if m := &w.machines[i]; m.setAside || m.cluster != 0 {
+		w.book.fail("%s bootstraps an empty cluster, although it has data", m.id)
+	}
+}
+
+// checkCalm checks what must hold once the nodes have had a few seconds to call each other.
 func (w *world) checkCalm() {
 	for i := range w.machines {
+		a := &w.machines[i]
+		if a.running && a.state.Phase == lifecycle.Checking {
+			w.book.fail("%s keeps waiting: %s", a.id, a.state.Detail)
+		}
+		// A node that has lost its cluster in the second of its join has not learned what that one replaces.
+		isInformed := a.leader >= 0 || w.book.founder[a.cluster] == a.incarnation
 		for k := range w.machines {
-			a, b := &w.machines[i], &w.machines[k]
-			if !w.linked(i, k) || a.cluster == b.cluster || a.cluster == 0 || b.cluster == 0 {
-				continue
-			}
-			isNamed := slices.Contains(w.book.named[a.cluster], b.address)
-			if a.layout == "join" && len(a.known) == 1 && slices.Contains(a.named(), b.address) && !isNamed && w.acknowledges(i) {
-				w.book.fail("law 5: %s serves, although --join names the cluster of %s", a.id, b.id)
-			}
-			knowEachOther := isNamed || b.memberAt(a.address) >= 0
-			if w.book.must[a.cluster].has(b.cluster) && knowEachOther && w.acknowledges(i) && b.leader >= 0 && w.acknowledges(b.leader) {
-				w.book.fail("law 3: the clusters of %s and %s both acknowledge writes", a.id, b.id)
+			if b := &w.machines[k]; w.linked(i, k) && a.cluster != b.cluster && b.cluster != 0 && w.book.served.has(a.cluster) && isInformed {
+				w.checkPair(a, b, w.acknowledges(i) && w.acknowledges(k))
 			}
 		}
 	}
 }
 
-// repair acts as an operator who mends the network, starts the three machines, and then follows the nodes'
-// messages and the manual. It fails unless the three end as the members of one cluster.
-func (w *world) repair() {
-	w.cut = [machineCount]machineSet{}
-	if m := &w.machines[spare]; m.address != addresses[spare] || m.layout != "alone" {
-		m.running = false // the test is over
+// checkPair checks two nodes of different clusters that can reach each other. The cluster of a has served.
+func (w *world) checkPair(a, b *machine, bothServe bool) {
+	book := &w.book
+	isAtMember := a.memberAt(b.address) >= 0 || b.memberAt(a.address) >= 0
+	if !isAtMember && !slices.Contains(a.listed, b.address) && !slices.Contains(b.listed, a.address) {
+		return
 	}
-	for i := range w.machines {
-		w.machines[i].crash = never
-		if i != spare && !w.machines[i].running {
-			w.start(i)
-		}
-	}
-	for range 12 {
-		for range 3 {
-			w.wait(5)
-			if w.isWhole() {
-				return
-			}
-		}
-		w.followAdvice()
-	}
-	w.book.fail("the operator does not reach one whole cluster")
-}
-
-func (w *world) isWhole() bool {
-	for i := range spare {
-		if m := &w.machines[i]; !w.acknowledges(i) || m.state.Reason != "" || !w.reaches(0, i) || w.count(i) != len(m.servers) {
-			return false
-		}
-	}
-	return true
-}
-
-func (w *world) followAdvice() {
-	empty := func(i int) { w.setAside(i); w.start(i) }
-	first := func(matches func(i int, m *machine) bool) int {
-		for i := range spare {
-			if matches(i, &w.machines[i]) {
-				return i
-			}
-		}
-		return -1
-	}
-	says := func(reasons ...counter.Reason) int {
-		return first(func(_ int, m *machine) bool { return m.running && slices.Contains(reasons, m.state.Reason) })
-	}
-	waiting, stopped := says(counter.ReasonOldCluster), says(counter.ReasonReplaced, counter.ReasonWrongCluster, counter.ReasonSettings)
-	serving, survivor := first(func(i int, _ *machine) bool { return w.acknowledges(i) }), first(func(_ int, m *machine) bool { return m.cluster != 0 })
+	isReported := a.state.Conflict != "" || b.state.Conflict != ""
 	switch {
-	case waiting >= 0:
-		for _, old := range w.machines[waiting].state.Record.Heard {
-			if k := w.dial(waiting, old.Address); k >= 0 && k != waiting {
-				empty(k)
-			} else {
-				w.beginCluster(waiting, true, 0)
-			}
-		}
-	case stopped >= 0:
-		empty(stopped)
-	case serving >= 0:
-		w.replaceNodes(w.machines[serving].leader)
-	case survivor >= 0: // a majority is lost for good
-		for i := range spare {
-			if i != survivor {
-				empty(i)
-			}
-		}
-		w.beginCluster(survivor, true, 0)
-	default:
-		w.beginCluster(0, false, 0)
-	}
-}
-
-// replaceNodes removes the members that are gone, and lets the other machines join under new IDs.
-func (w *world) replaceNodes(at int) {
-	leader := &w.machines[at]
-	for position, server := range slices.Backward(leader.servers) {
-		if k := w.dial(at, string(server.Address)); k < 0 || !w.reaches(at, k) {
-			w.remove(at, position)
-		}
-	}
-	for i := range spare {
-		if m := &w.machines[i]; !w.reaches(at, i) {
-			w.setAside(i)
-			m.id = m.incarnation
-			if m.layout != "peers" {
-				m.layout = "join"
-			}
-			w.start(i)
-		}
+	case book.must[a.cluster].has(b.cluster) && b.state.Phase != lifecycle.Stopped:
+		book.fail("a replaced cluster continues: %s runs beside %s", b.id, a.id)
+	case bothServe && !isReported && (isAtMember || book.must[a.cluster]&book.must[b.cluster] != 0):
+		book.fail("two clusters serve without a report: those of %s and %s", a.id, b.id)
 	}
 }

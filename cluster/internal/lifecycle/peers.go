@@ -191,7 +191,7 @@ func recoveryAdvice(self message.NodeInfo, answers []Answer) string {
 			survivors = append(survivors, a.Info)
 		}
 	}
-	const advice = `stop all nodes and run "tally recover" on `
+	const advice = `stop all nodes and run "tally recover --replace" on `
 	if len(unknown) > 0 {
 		return fmt.Sprintf("%sthe node with the newest log; to learn which that is, start %s with --peers", advice, strings.Join(unknown, " and "))
 	}

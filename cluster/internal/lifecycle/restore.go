@@ -1,7 +1,6 @@
 package lifecycle
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,122 +8,135 @@ import (
 
 	"tally/cluster/internal/message"
 	"tally/counter"
+	"tally/fsm"
+	"tally/internal/replication/peer"
 )
 
 const (
-	// oldClusterSilence is how long a restored node listens for old nodes, after its start and after it has
-	// last heard one.
-	oldClusterSilence = 3 * time.Second
-	// successorSilence is how long a replaced node keeps refusing clients after it has last heard of the new
-	// cluster. It outlasts an election or a quick restart there.
-	successorSilence = 10 * time.Second
-	// successorNews is how long after that moment it tells the other members. successorHopsMax is how often
-	// they pass the news on, so that it cannot circle for ever.
-	successorNews    = 3 * time.Second
-	successorHopsMax = 2
-	// oldNodesMax bounds Record.Heard: without TLS, anybody can call from any address.
-	oldNodesMax = 16
+	// firstCheck is how long a restored node listens for other clusters before it serves for the first time.
+	firstCheck = 3 * time.Second
+	// conflictTTL is how long another cluster is reported after it was last heard.
+	conflictTTL = 5 * time.Second
 )
 
-// isNewlyRestored reports whether this node was restored, and has never found its old cluster stopped. A
-// restore leaves the node's ID in place of its address, which the leader records only after the wait.
-func (d *decision) isNewlyRestored() bool {
-	return d.isRestored() && d.isOnlyMember() && string(d.Servers[0].Address) == d.ID && !d.next.Record.WaitEnded
+// FirstRecord returns the record of a node that has none, because it is new, or because a release before
+// 0.25.0 has written its data. earlier has what such a release has stored about the node itself. The
+// clusters that it has inferred to be replaced are dropped, because they can include a healthy one.
+func FirstRecord(f Facts, earlier Record) Record {
+	d := decision{f, State{Record: earlier}}
+	if d.isNewlyRestored() {
+		d.next.Record.Stopped = &message.Stop{Cause: message.StopUndeclared}
+	}
+	if len(earlier.Foreign) == 0 {
+		d.next.Record.Accepted = f.listed()
+	}
+	return d.next.Record
 }
 
-// checkRestore keeps laws 1 to 3.
-func (d *decision) checkRestore() {
-	if d.isNewlyRestored() {
-		d.awaitOldCluster()
-	}
-	if d.isNewlyRestored() {
-		return
-	}
-	d.learnLineage()
-	d.listenForSuccessor()
-	since := func(t time.Time) bool { return d.Now.Sub(t) < d.Deadlines.Scale(successorSilence) }
-	switch successor := d.next.successor; {
-	case d.isStray() && d.next.Reason == counter.ReasonWrongCluster: // its settings say more than a claim
-	case since(d.next.successorAt):
-		d.become(Replaced, counter.ReasonReplaced, fmt.Sprintf(`%s serves no clients, because a restore or recovery has replaced its cluster with that of %s at %s; `+
-			`if that was a mistake, stop %[2]s and the nodes that have joined it, and this cluster serves again within seconds; `+
-			`to keep the new cluster, stop %[1]s and the other old nodes, and run "tally set-aside" for each; `+
-			`to keep the old cluster after clients have used the new one, stop all nodes, set the new ones aside, and use "tally recover" on the old ones, or revisions go back for clients; `+
-			`either way, the writes that only the other cluster has are lost`, d.ID, successor.ID, successor.Address))
-	case d.isStray() && since(d.next.oldNodeAt):
-		d.become(Misplaced, counter.ReasonWrongCluster, fmt.Sprintf(`%s has data of a restored cluster and cannot join another one, and its old cluster still runs; `+
-			`to join, stop %[1]s and run "tally set-aside" for it; to replace the old cluster, give %[1]s the settings with which it was restored`, d.ID))
-	}
-	// A node without a quorum claims nothing, because no cluster would serve otherwise. The only voter need
-	// not wait for its election.
-	voters := d.voters()
-	hasQuorum := d.Leader != "" || len(voters) == 1 && string(voters[0].ID) == d.ID
-	d.next.claims = d.isRestored() && hasQuorum && !d.next.Refuses() && !d.isStray()
+// Replaces reports whether the operator has declared that this node's cluster replaces another one.
+func (s *State) Replaces(clusterID string) bool {
+	return slices.Contains(s.Record.Replaces, Short(clusterID))
 }
 
-// awaitOldCluster keeps a restored node waiting while an old node may run. Any other cluster counts, because
-// the backup may be from an earlier one than the one that runs.
-func (d *decision) awaitOldCluster() {
+// Claim returns what this node tells a node of another cluster. other is "" while that cluster is unknown.
+func (s *State) Claim(other string) peer.Claim {
+	claim := peer.Claim{Replaces: strings.Join(s.Record.Replaces, ","), New: s.isNew, Idle: s.isIdle, Index: s.index}
+	if !s.isNew && s.Replaces(other) { // an old node that returns may still run 0.24.0
+		claim.Target, claim.Evidence = fsm.ClusterTag(other), peer.EvidenceProven
+	}
+	return claim
+}
+
+// hasPlaceholder reports whether this node still has the configuration of its restore. A restore leaves
+// the node's ID in place of its address, which the leader records only when it serves.
+func (f *Facts) hasPlaceholder() bool {
+	return f.isRestored() && f.isOnlyMember() && string(f.Servers[0].Address) == f.ID
+}
+
+// isNewlyRestored reports whether this node was restored or recovered, and has never served.
+func (d *decision) isNewlyRestored() bool { return d.hasPlaceholder() && !d.next.Record.Served }
+
+// checkOtherClusters stops the node if it must never serve again, and ends the first check of a restored node.
+func (d *decision) checkOtherClusters() {
 	record := &d.next.Record
-	record.Heard = slices.Clone(record.Heard)
+	if d.Now.Sub(d.next.conflictAt) >= d.Deadlines.Scale(conflictTTL) {
+		d.next.Conflict = ""
+	}
+	for _, a := range d.Calls { // only members send their status
+		if len(record.Replaces) == 0 && len(a.Info.Replaces) <= ReplacesMax {
+			record.Replaces = a.Info.Replaces
+		}
+		d.stop(a.Info.ReplacedBy)
+	}
 	for _, a := range slices.Concat(d.Hellos, d.Calls) {
-		at := slices.IndexFunc(record.Heard, func(old OldNode) bool { return old.Address == a.Address })
-		old := OldNode{ID: a.Hello.NodeID, Address: a.Address, Cluster: a.Hello.ClusterID}
-		// A restored cluster asks at all addresses in its settings, also where it has no member.
-		isOld := d.isForeign(a.Hello) && (a.Contact != Asks || a.Hello.Claim.Evidence > 0 || d.next.evidence(a) > 0)
-		switch {
-		case isOld && at >= 0:
-			record.Heard[at], d.next.oldNodeAt = old, d.Now
-		case isOld && len(record.Heard) < oldNodesMax:
-			record.Heard, d.next.oldNodeAt = append(record.Heard, old), d.Now
-		case at >= 0 && a.Contact == Answers && a.Err == nil && !d.isForeign(a.Hello): // it has come back without its data
-			record.Lineage = merge(record.Lineage, message.Lineage{Proven: []string{Short(record.Heard[at].Cluster)}})
-			record.Heard = slices.Delete(record.Heard, at, at+1)
+		if d.isForeign(a.Hello) {
+			d.meet(a)
 		}
 	}
-	var names []string
-	for _, old := range record.Heard {
-		names = union(names, old.ID+" at "+old.Address)
-	}
-	silence := d.Deadlines.Scale(oldClusterSilence)
 	switch {
-	case len(names) > 0:
-		d.become(Waiting, counter.ReasonOldCluster, fmt.Sprintf(`%s was restored or recovered, and serves no clients while another cluster may run; `+
-			`if that was a mistake, stop %[1]s, run "tally set-aside" for it, and move its earlier data back from the folder old; `+
-			`otherwise stop the old nodes (%[2]s), run "tally set-aside" for each, and start them again; `+
-			`if one of them will never come back, stop %[1]s and repeat the restore or recovery`, d.ID, strings.Join(names, ", ")))
-	case !d.Complete || d.Now.Sub(d.Started) < silence || d.Now.Sub(d.next.oldNodeAt) < silence:
-		d.become(Waiting, counter.ReasonChecking, d.ID+" was restored or recovered, and is checking that the old nodes have stopped; try again in a few seconds")
+	case record.Stopped != nil:
+		reason, detail := explainStop(d.ID, *record.Stopped)
+		d.become(Stopped, reason, detail)
+	case !d.isNewlyRestored():
+	case d.Complete && d.Now.Sub(d.Started) >= d.Deadlines.Scale(firstCheck) && !d.next.Refuses():
+		record.Served = true
 	default:
-		record.Heard, record.WaitEnded, record.Lineage.Named = nil, true, d.listed()
+		d.become(Checking, counter.ReasonChecking, d.ID+" was restored or recovered, and is checking that the old nodes have stopped; try again in a few seconds")
 	}
 }
 
-// listenForSuccessor notes the claims of other clusters, and what the members say about them.
-func (d *decision) listenForSuccessor() {
-	for _, a := range slices.Concat(d.Hellos, d.Calls) {
-		own := d.next.evidence(a)
-		if own > 0 && d.isStray() {
-			own, d.next.oldNodeAt = 0, d.Now
-		}
-		news := a.Info.Successor
-		if d.isForeign(a.Hello) && d.next.yields(own, a.Hello.Claim) {
-			news = &message.Successor{ID: a.Hello.NodeID, Address: a.Address}
-		}
-		if news == nil {
-			continue
-		}
-		// Hearsay does not renew what this node tells the others, unless it has nothing better. The order of
-		// the IDs keeps the message the same while several nodes claim.
-		isBetter := cmp.Or(cmp.Compare(news.Hops, d.next.successor.Hops), cmp.Compare(news.ID, d.next.successor.ID)) <= 0
-		if isBetter || d.Now.Sub(d.next.newsAt) >= d.Deadlines.Scale(successorNews) {
-			d.next.successor, d.next.newsAt = *news, d.Now
-		}
-		d.next.successorAt = d.Now
+// meet decides what a node of another cluster means for this one.
+func (d *decision) meet(a Answer) {
+	claim, isReplaced := a.Hello.Claim, d.next.Replaces(a.Hello.ClusterID)
+	replaces := strings.Split(claim.Replaces, ",")
+	mayServe := a.Contact != Calls && !claim.Idle // a call carries no claim
+	// A rival takes this node for one of its members, or takes the place of the same cluster.
+	isRival := !isReplaced && (a.Contact == Calls || mayServe && slices.ContainsFunc(replaces, d.next.Replaces))
+	isInTheWay := !isReplaced && a.Contact == Answers &&
+		(slices.Contains(d.otherMembers(), a.Address) || d.isOnlyMember() && slices.Contains(d.listed(), a.Address))
+	other := message.Stop{Cluster: Short(a.Hello.ClusterID), Node: a.Hello.NodeID, Address: a.Address}
+	switch {
+	case !claim.New && slices.Contains(replaces, Short(d.ClusterID)):
+		other.Cause = message.StopReplaced
+		d.stop(&other)
+	case d.isNewlyRestored() && (isRival || isReplaced && mayServe):
+		other.Cause = message.StopRefused
+		d.stop(&other)
+	case isRival || isInTheWay:
+		d.next.conflictAt = d.Now
+		d.next.Conflict = fmt.Sprintf("%s at %s belongs to cluster %s, which may serve the same clients as cluster %s",
+			other.Node, other.Address, other.Cluster, Short(d.ClusterID))
 	}
-	d.next.News = nil
-	if news := d.next.successor; news.Hops < successorHopsMax && d.Now.Sub(d.next.newsAt) < d.Deadlines.Scale(successorNews) {
-		news.Hops++
-		d.next.News = &news
+}
+
+// stop records why the node never serves again, unless it already has a reason. why may be nil.
+func (d *decision) stop(why *message.Stop) {
+	if d.next.Record.Stopped == nil {
+		d.next.Record.Stopped = why
 	}
+}
+
+func explainStop(id string, stop message.Stop) (counter.Reason, string) {
+	switch stop.Cause {
+	case message.StopUndeclared:
+		return counter.ReasonOldCluster, id + ` will not serve, because an earlier release has restored it, and it has never served; ` +
+			`stop it, and run "tally recover" for it with --replace=ID, where ID is the old cluster's, or with --copy`
+	case message.StopRefused:
+		return counter.ReasonOldCluster, fmt.Sprintf(`%s was restored or recovered, and will not serve, because %s at %s was running in cluster %s at its first start; `+
+			`to keep that cluster, stop %[1]s and run "tally set-aside" for it; `+
+			`to replace that cluster, stop the old nodes and run "tally set-aside" for each, then stop %[1]s, run "tally recover --replace=%[4]s" for it, and start all nodes`,
+			id, stop.Node, stop.Address, stop.Cluster)
+	}
+	return counter.ReasonReplaced, fmt.Sprintf(`%s serves no clients, because a restore or recovery has replaced its cluster with cluster %s of %s at %s; `+
+		`to keep the new cluster, stop %[1]s and the other old nodes, and run "tally set-aside" for each; `+
+		`to keep the old cluster, stop all nodes, set the new ones aside, and run "tally recover --replace=%[2]s" for the old node with the newest log; `+
+		`either way, the writes that only the other cluster has are lost`, id, stop.Cluster, stop.Node, stop.Address)
+}
+
+// successors returns the answers of the nodes whose cluster replaces one that was set aside here. If there
+// are any, an empty node joins no other, because an outdated address may lead to a copy.
+func (d *decision) successors() []Answer {
+	return slices.DeleteFunc(slices.Clone(d.Statuses), func(a Answer) bool {
+		return !slices.ContainsFunc(a.Info.Replaces, func(id string) bool { return slices.Contains(d.SetAsideClusters, id) })
+	})
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"tally/internal/testkit/need"
 )
@@ -19,65 +18,93 @@ type event struct {
 	apply func(w *world) bool
 }
 
-func allEvents() (events []event) {
-	add := func(name string, applies func(w *world) bool, apply func(w *world)) {
-		events = append(events, event{name, func(w *world) bool {
-			if !applies(w) {
-				return false
-			}
-			apply(w)
-			w.wait(1)
-			return true
-		}})
-	}
-	always := func(*world) bool { return true }
-	add("wait", always, func(w *world) { w.wait(4) })
-	add("wait long", always, func(w *world) { w.wait(20) })
-	for i := range machineCount {
-		name := fmt.Sprint(" n", i+1)
-		runs := func(w *world) bool { return w.machines[i].running }
-		isFree := func(w *world) bool { // its address
-			return runs(w) || !slices.ContainsFunc(w.machines[:], func(m machine) bool { return m.running && m.address == w.machines[i].address })
+type eventList []event
+
+// add adds an event, after which a second passes.
+func (l *eventList) add(name string, applies func(w *world) bool, apply func(w *world)) {
+	*l = append(*l, event{name, func(w *world) bool {
+		if !applies(w) {
+			return false
 		}
-		hasData := func(w *world) bool { return isFree(w) && w.machines[i].cluster != 0 }
-		add("stop"+name, runs, func(w *world) { w.machines[i].running = false })
-		add("start"+name, func(w *world) bool { return isFree(w) && (i != spare || hasData(w)) }, func(w *world) { w.start(i) })
-		add("set aside"+name, hasData, func(w *world) { w.setAside(i) })
-		add("restore"+name, isFree, func(w *world) { w.beginCluster(i, false, 0) })
-		add("recover"+name, hasData, func(w *world) { w.beginCluster(i, true, 0) })
-		add("isolate"+name, func(w *world) bool { return w.cut[i] == 0 }, func(w *world) {
-			for k := range machineCount {
-				w.cutLink(i, k)
+		apply(w)
+		w.wait(1)
+		return true
+	}})
+}
+
+func allEvents() (l eventList) {
+	l.add("wait", func(*world) bool { return true }, func(w *world) { w.wait(4) })
+	l.add("heal", func(w *world) bool { return w.cut != [machineCount]machineSet{} }, func(w *world) { w.cut = [machineCount]machineSet{} })
+	for i := range machineCount {
+		l.addCommands(i)
+		l.addFaults(i)
+	}
+	l.addMoves()
+	return l
+}
+
+// addCommands adds what the operator can type on a machine, with the right flag or a wrong one.
+func (l *eventList) addCommands(i int) {
+	name := fmt.Sprint(" n", i+1)
+	isFree := func(w *world) bool { // its address
+		return w.machines[i].running || !slices.ContainsFunc(w.machines[:], func(m machine) bool { return m.running && m.address == w.machines[i].address })
+	}
+	hasData := func(w *world) bool { return isFree(w) && w.machines[i].cluster != 0 }
+	l.add("start"+name, isFree, func(w *world) { w.start(i) })
+	l.add("set aside"+name, hasData, func(w *world) { w.setAside(i) })
+	l.add("restore"+name+" --replace", isFree, func(w *world) { w.restore(i, asReplace) })
+	l.add("restore"+name+" --replace=ID", isFree, func(w *world) { w.restore(i, asProduction) })
+	l.add("restore"+name+" --copy", isFree, func(w *world) { w.restore(i, asCopy) })
+	l.add("recover"+name+" --replace", hasData, func(w *world) { w.recover(i, asReplace) })
+	l.add("recover"+name+" --copy", func(w *world) bool { return hasData(w) && w.machines[i].listed == nil }, func(w *world) { w.recover(i, asCopy) })
+}
+
+func (l *eventList) addFaults(i int) {
+	name := fmt.Sprint(" n", i+1)
+	runs := func(w *world) bool { return w.machines[i].running }
+	l.add("stop"+name, runs, func(w *world) { w.machines[i].running = false })
+	l.add("new disk"+name, func(w *world) bool { return w.machines[i].cluster != 0 }, func(w *world) { w.wipe(i) })
+	l.add("isolate"+name, func(w *world) bool { return runs(w) && w.cut[i] == 0 }, func(w *world) {
+		for k := range machineCount {
+			w.cutLink(i, k)
+		}
+	})
+	maySave := func(w *world) bool { return runs(w) && w.clusters > production }
+	l.add("crash before a save"+name, maySave, func(w *world) { w.machines[i].crash = beforeSave })
+	l.add("crash after a save"+name, maySave, func(w *world) { w.machines[i].crash = afterSave })
+	for k := i + 1; k < spare; k++ {
+		l.add(fmt.Sprint("cut", name, " n", k+1), func(w *world) bool { return w.cut[i]&(1<<k) == 0 }, func(w *world) { w.cutLink(i, k) })
+	}
+}
+
+// addMoves adds the events that give a machine another role. None of them updates the settings of the others.
+func (l *eventList) addMoves() {
+	const n3, n4 = 2, spare
+	isApart := func(w *world) bool { return w.machines[n4].address == addresses[n4] }
+	isTest := func(w *world) bool { return isApart(w) && !w.machines[n4].isHome && w.machines[n4].cluster != 0 }
+	canRemove := func(w *world) bool { trial := *w; return trial.removeNode(addresses[n3]) }
+	leave := func(w *world) { w.setAside(n3); w.configure(n3, "alone"); w.machines[n3].isHome = false }
+	l.add("remove n3", canRemove, func(w *world) { w.removeNode(addresses[n3]) })
+	l.add("replace n3 with n4", func(w *world) bool { return isApart(w) && canRemove(w) }, func(w *world) {
+		w.removeNode(addresses[n3])
+		leave(w)
+		w.machines[n4].isHome = true
+		w.joinAnew(n4, addresses[:n3]...)
+	})
+	l.add("n3 becomes a test machine", func(w *world) bool { return w.machines[n3].isHome }, leave)
+	l.add("n3 moves to the cluster of n4", isTest, func(w *world) { leave(w); w.joinAnew(n3, addresses[n4]) })
+	l.add("n4 gets the address of n3", func(w *world) bool { return isTest(w) && !w.machines[n3].running }, func(w *world) {
+		w.machines[n4].address = addresses[n3]
+		w.start(n4)
+	})
+	for _, layout := range layouts {
+		l.add("n4 gets --"+layout, func(w *world) bool { return isApart(w) && !w.machines[n4].isHome }, func(w *world) {
+			w.configure(n4, layout, addresses[0], addresses[1], addresses[n4])
+			if w.machines[n4].cluster != 0 {
+				w.start(n4)
 			}
 		})
-		isRestored := func(w *world) bool { return runs(w) && w.machines[i].cluster > production }
-		add("crash before a save"+name, isRestored, func(w *world) { w.machines[i].crash = beforeSave })
-		add("crash after a save"+name, isRestored, func(w *world) { w.machines[i].crash = afterSave })
-		events = append(events, event{"remove" + name, func(w *world) bool {
-			for at := range w.machines {
-				if position := w.machines[at].memberAt(addresses[i]); position >= 0 && w.remove(at, position) {
-					w.wait(1)
-					return true
-				}
-			}
-			return false
-		}})
-		for k := i + 1; k < spare; k++ {
-			add(fmt.Sprint("cut", name, " n", k+1), func(w *world) bool { return w.cut[i]&(1<<k) == 0 }, func(w *world) { w.cutLink(i, k) })
-		}
 	}
-	add("heal", func(w *world) bool { return w.cut != [machineCount]machineSet{} }, func(w *world) { w.cut = [machineCount]machineSet{} })
-	add("restore n1 with a fast clock", always, func(w *world) { w.beginCluster(0, false, time.Hour) })
-	spareServes := func(w *world) bool { return w.book.served.has(w.machines[spare].cluster) }
-	add("n4 gets the address of n3", func(w *world) bool { return spareServes(w) && !w.machines[2].running }, func(w *world) {
-		w.machines[spare].address = addresses[2]
-		w.start(spare)
-	})
-	add("n4 gets --join", func(w *world) bool { return spareServes(w) && w.machines[spare].running }, func(w *world) {
-		w.machines[spare].layout = "join"
-		w.start(spare)
-	})
-	return events
 }
 
 func (w *world) cutLink(i, k int) {
@@ -87,16 +114,27 @@ func (w *world) cutLink(i, k int) {
 	}
 }
 
-// situations are where the search begins. Each takes too many events for it to get there by itself.
+// layouts are the ways in which the settings name other nodes.
+var layouts = []string{"initial-cluster", "join", "peers"}
+
+// The search begins in these situations. Each takes too many events for it to get there by itself.
+const (
+	healthy          = ""
+	firstCheck       = "stop n2, stop n3, recover n1 --replace"
+	lostMayReturn    = "stop n2, stop n3, recover n1 --replace, wait"
+	lostHaveReturned = "stop n2, stop n3, recover n1 --replace, wait, start n2, start n3"
+	partition        = "isolate n1, restore n1 --replace, wait"
+	restoredEarlier  = "set aside n2, set aside n3, restore n1 --replace, start n2, start n3, wait"
+	staging          = "restore n4 --copy, wait"
+	trial            = "start n4, wait"
+	mistakenTest     = "restore n4 --replace=ID, wait"
+	outdated         = "replace n3 with n4, restore n3 --copy, wait"
+	stepThree        = outdated + ", set aside n2, set aside n4, restore n1 --replace"
+	allDisksLost     = "new disk n1, new disk n2, new disk n3, start n2, start n3"
+)
+
 var situations = []string{
-	"",
-	"restore n3, wait",                   // a copy waits beside production
-	"stop n2, stop n3, recover n1",       // the wait is about to end
-	"stop n2, stop n3, recover n1, wait", // the lost machines may return
-	"stop n2, stop n3, restore n1, wait, cut n1 n2",
-	"isolate n1, restore n1, wait",
-	"restore n4, wait", // a test machine
-	"set aside n2, set aside n3, restore n1 with a fast clock, start n2, start n3, wait, stop n2, stop n3",
+	healthy, firstCheck, lostMayReturn, lostHaveReturned, partition, restoredEarlier, staging, trial, mistakenTest, outdated, stepThree, allDisksLost,
 }
 
 type search struct {
@@ -105,15 +143,21 @@ type search struct {
 	visited  int
 }
 
-// run returns the first sequence that breaks a law, with the problem, or "".
-func (s *search) run(layout, situation string, off, depth int) string {
-	w := newWorld(layout, off)
-	for name := range strings.SplitSeq(situation, ", ") {
+// arrange returns the world after a list of events.
+func (s *search) arrange(layout, events string, planted bug) world {
+	w := newWorld(layout, planted)
+	for name := range strings.SplitSeq(events, ", ") {
 		at := slices.IndexFunc(s.events, func(e event) bool { return e.name == name })
 		if name != "" && (at < 0 || !s.events[at].apply(&w)) {
 			panic("the event does not apply: " + name)
 		}
 	}
+	return w
+}
+
+// run returns the first sequence that breaks a law, with the problem, or "".
+func (s *search) run(layout, situation string, planted bug, depth int) string {
+	w := s.arrange(layout, situation, planted)
 	if problem := s.visit(&w, depth); problem != "" {
 		return situation + problem
 	}
@@ -124,8 +168,10 @@ func (s *search) visit(w *world, depth int) string {
 	s.visited++
 	later := *w
 	later.wait(5)
-	later.checkCalm()
-	if key := later.summary(); !s.repaired[key] && w.off == 0 {
+	if later.clusters > production && !later.hasJustStarted() {
+		later.checkCalm()
+	}
+	if key := later.summary(); !s.repaired[key] && w.bug == noBug {
 		s.repaired[key] = true
 		later.repair()
 	}
@@ -147,33 +193,38 @@ func (s *search) visit(w *world, depth int) string {
 	return ""
 }
 
-// summary describes what is left of a world once the operator has started all machines.
+// hasJustStarted reports whether a crash has disturbed the last seconds.
+func (w *world) hasJustStarted() bool {
+	return slices.ContainsFunc(w.machines[:], func(m machine) bool { return m.running && w.now.Sub(m.started).Seconds() < 5 })
+}
+
+// summary describes what is left of a world once the operator has restarted all machines.
 func (w *world) summary() string {
 	var text []byte
-	for i := range w.machines {
+	for _, i := range w.home() {
 		m := &w.machines[i]
-		text = fmt.Append(text, m.layout, m.address, m.cluster, m.servers, len(m.known), m.former, m.record, i == spare && m.running)
+		text = fmt.Append(text, i, m.layout, m.cluster, len(m.servers), len(m.known), m.setAside, m.folders, m.state.Reason, m.state.Record.Replaces)
 	}
 	return string(text)
 }
 
 func newSearch() *search { return &search{events: allEvents(), repaired: map[string]bool{}} }
 
-// TestSearch tries every short sequence of events in each situation. After each event, it checks the laws,
-// and that an operator can repair the cluster.
+// TestSearch tries every short sequence of events in each situation. It checks each decision against what the
+// operator has declared, and after each event that an operator can repair the cluster.
 func TestSearch(t *testing.T) {
-	layouts := []string{"initial-cluster", "join", "peers"}
 	for i, situation := range situations {
 		for k, layout := range layouts {
 			t.Run(layout+"/"+situation, func(t *testing.T) {
 				t.Parallel()
 				events, s := *depth, newSearch()
-				if events == 0 && i%len(layouts) == k {
-					events = 2
-				} else if events == 0 {
+				if events == 0 {
 					events = need.ByTier(1, 2)
 				}
-				if problem := s.run(layout, situation, 0, events); problem != "" {
+				if events > 1 && i%len(layouts) != k { // one layout goes deeper than the others
+					events--
+				}
+				if problem := s.run(layout, situation, noBug, events); problem != "" {
 					t.Error(problem)
 				}
 				t.Logf("%d sequences", s.visited)
@@ -182,10 +233,38 @@ func TestSearch(t *testing.T) {
 	}
 }
 
-func TestSearchFailsWithoutAnyOneLaw(t *testing.T) {
-	for law, situation := range map[int]string{1: situations[1], 2: situations[6], 3: situations[4], 4: situations[2], 5: situations[6]} {
-		if problem := newSearch().run("initial-cluster", situation, law, 2); !strings.Contains(problem, fmt.Sprintf(": law %d:", law)) {
-			t.Errorf("without law %d, the search finds %q", law, problem)
+func TestSearchReachesABootstrap(t *testing.T) {
+	for _, layout := range []string{"initial-cluster", "peers"} {
+		if w := newSearch().arrange(layout, allDisksLost+", start n1, wait, wait", noBug); w.clusters != production+1 || !w.isWhole() {
+			t.Errorf("%s: there have been %d clusters, and n1 says %q", layout, w.clusters, w.machines[0].state.Detail)
+		}
+	}
+}
+
+// A bug is planted in a world, to show that the search finds it.
+type bug uint8
+
+const (
+	noBug bug = iota
+	copiesClaim
+	claimsNothing
+	forgetsStops
+	actsBeforeItSaves
+	reportsNothing
+	joinsAnyCluster
+)
+
+func TestSearchFindsPlantedBugs(t *testing.T) {
+	for planted, c := range map[bug]struct{ situation, problem string }{
+		copiesClaim:       {staging, "a cluster stops that nobody has replaced"},
+		claimsNothing:     {lostMayReturn, "a replaced cluster continues"},
+		forgetsStops:      {lostHaveReturned, "a stop is not final"},
+		actsBeforeItSaves: {partition + ", crash before a save n2", "a stop is not final"},
+		reportsNothing:    {staging + ", stop n3", "two clusters serve without a report"},
+		joinsAnyCluster:   {stepThree, "a node joins the wrong cluster"},
+	} {
+		if problem := newSearch().run("join", c.situation, planted, 1); !strings.Contains(problem, ": "+c.problem) {
+			t.Errorf("with bug %d, the search finds %q", planted, problem)
 		}
 	}
 }

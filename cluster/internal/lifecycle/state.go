@@ -11,12 +11,11 @@ import (
 type Phase uint8
 
 const (
-	Forming   Phase = iota + 1 // it has no data, and may help to bootstrap a cluster
-	Joining                    // it asks a cluster for a place
-	Member                     // it serves clients whenever its cluster has a leader
-	Waiting                    // it was restored, and its old cluster may still run
-	Replaced                   // a restored cluster serves in place of its own
-	Misplaced                  // it is alone, and its settings name another cluster
+	Forming  Phase = iota + 1 // it has no data, and may help to bootstrap a cluster
+	Joining                   // it asks a cluster for a place
+	Member                    // it serves clients whenever its cluster has a leader
+	Checking                  // it is alone, and asks for other clusters before it serves
+	Stopped                   // it never serves again
 )
 
 // Record is the part of a state that survives a restart. It is stored as JSON.
@@ -24,21 +23,16 @@ type Record struct {
 	// Joining is set from before an initial member asks to become a voter of a restored cluster until it is
 	// one. After a crash, nothing else distinguishes it from a non-voter that must stay one.
 	Joining bool `json:"joining,omitempty"`
-	// Heard has the old nodes for which a restored node waits. WaitEnded means that it never waits again.
-	Heard     []OldNode `json:"heard,omitempty"`
-	WaitEnded bool      `json:"waitEnded,omitempty"`
-	// Foreign has the addresses in the settings at which another cluster was the last to answer.
+	// Replaces has the short IDs of the clusters that the operator has declared replaced by this one.
+	Replaces []string `json:"replaces,omitempty"`
+	// Served means that a restored node has passed its first check.
+	Served bool `json:"served,omitempty"`
+	// Stopped is set once, and never cleared.
+	Stopped *message.Stop `json:"stopped,omitempty"`
+	// Accepted has the addresses of other nodes in the settings with which the node has last started.
+	Accepted []string `json:"accepted,omitempty"`
+	// Foreign has the addresses in --peers at which another cluster was the last to answer.
 	Foreign []string `json:"foreign,omitempty"`
-	// Former has the clusters whose data was set aside in this node's directory before it joined its own.
-	Former  []string        `json:"former,omitempty"`
-	Lineage message.Lineage `json:"lineage,omitzero"`
-}
-
-// OldNode is a node of another cluster.
-type OldNode struct {
-	ID      string `json:"id"`
-	Address string `json:"address"`
-	Cluster string `json:"cluster"`
 }
 
 // State is the result of a decision. Nobody changes it, or the slices in it. A process begins with a state
@@ -55,30 +49,30 @@ type State struct {
 	SetAside bool
 	// Lost explains that a majority of the voters in --peers has lost its data, or is "".
 	Lost string
-	// News is what the node tells the other members about a cluster that has replaced theirs, or nil.
-	News *message.Successor
-	// Settled means that the node has the place that its settings ask for, and no longer needs to check them.
+	// Conflict describes another cluster that may serve the same clients, or is "".
+	Conflict string
+	// UnknownAddresses lists the addresses in --join or --initial-cluster that belong to no member, or is "".
+	UnknownAddresses string
+	// Settled means that the node has the place that --peers asks for.
 	Settled bool
 
-	clusterID string
-	index     uint64
-	isAlone   bool // it is the only member
-	claims    bool // it tells the clusters in its lineage that it has replaced them
+	// For claims:
+	index  uint64
+	isNew  bool // it was restored, and has never served
+	isIdle bool // it is stopped, or its cluster has no leader
 
-	successor   message.Successor // the node whose claim was heard last
-	successorAt time.Time         // when any news of a successor last arrived
-	newsAt      time.Time         // when successor was last confirmed
-	oldNodeAt   time.Time         // when a node of the old cluster was last heard
-	refusal     string            // the last refusal by a node that has dialed this one
-	refusalAt   time.Time
-	attempt     string // why the last action has not succeeded
-	attempts    int    // of joining, to take the addresses in turn
-	joined      bool   // with --join: it asks for no place
-	looked      bool   // it has asked the addresses in its settings for their cluster
+	conflictAt time.Time
+	aliases    []message.InitialMember // the nodes of this cluster that have answered at other addresses than their own
+	refusal    string                  // the last refusal by a node that has dialed this one
+	refusalAt  time.Time
+	attempt    string // why the last action has not succeeded
+	attempts   int    // of joining, to take the addresses in turn
+	joined     bool   // with --join: it asks for no place
+	looked     bool   // it has asked the addresses in --peers for their cluster
 }
 
 // Refuses reports whether the node serves no clients and changes no members, even if it has a leader.
-func (s *State) Refuses() bool { return s.Phase >= Waiting }
+func (s *State) Refuses() bool { return s.Phase >= Checking }
 
 // Refusal returns Detail if the node refuses clients, and is not merely making a check of a few seconds.
 func (s *State) Refusal() string {

@@ -11,11 +11,10 @@ import (
 	"tally/cluster/internal/lifecycle"
 	"tally/cluster/internal/message"
 	"tally/counter"
-	"tally/fsm"
 	"tally/internal/replication/peer"
 )
 
-// This file models four machines around the real Probes, Decide and Claim. Raft is reduced to what they see
+// This file models four machines around the real Probes, Decide, Claim and Resolve. Raft is reduced to what they see
 // of it: a voter leads if it reaches a majority, and passes its configuration on to the members that it
 // reaches. A tick is one second. A world is copied by assignment, so no slice in it is ever changed.
 
@@ -42,11 +41,17 @@ type raftLog struct {
 	admitted []string // the incarnations of the present members
 }
 
+// folder is data that was set aside.
+type folder struct {
+	cluster  int
+	replaces []string
+}
+
 type disk struct {
 	raftLog
 	id, incarnation string
 	record          *lifecycle.Record
-	former          []string
+	folders         []folder // in "old"
 	setAside        bool
 }
 
@@ -61,6 +66,8 @@ const (
 type machine struct {
 	disk
 	layout, address string
+	listed          []string // the peer addresses in its settings
+	isHome          bool     // the operator wants it in production
 	running         bool
 	started         time.Time
 	state           lifecycle.State
@@ -73,9 +80,10 @@ type world struct {
 	machines [machineCount]machine
 	cut      [machineCount]machineSet
 	now      time.Time
+	layout   string // of production
 	clusters int
 	serial   int
-	off      int // the law that is switched off, or 0
+	bug      bug
 	book     book
 }
 
@@ -87,20 +95,18 @@ var (
 		}
 		return append([]string{""}, ids...)
 	}()
-	initialCluster = []message.InitialMember{{ID: "n1", PeerAddr: "n1:1"}, {ID: "n2", PeerAddr: "n2:1"}, {ID: "n3", PeerAddr: "n3:1"}}
-	peerList       = &message.PeerList{Addresses: addresses[:spare], Voters: spare}
-	errSilent      = errors.New("no answer")
+	errSilent = errors.New("no answer")
 )
 
 // newWorld returns a running cluster of three, and a spare machine that is off.
-func newWorld(layout string, off int) world {
-	w := world{now: time.Unix(1_800_000_000, 0), clusters: production, off: off}
+func newWorld(layout string, planted bug) world {
+	w := world{now: time.Unix(1_800_000_000, 0), clusters: production, bug: planted, layout: layout}
 	log := raftLog{cluster: production, index: 100}
 	for i := range w.machines {
 		m := &w.machines[i]
 		m.id, m.incarnation, m.address, m.layout = fmt.Sprint("n", i+1), fmt.Sprint("first-", i), addresses[i], layout
 		if i != spare {
-			log = log.with(m)
+			log, m.listed, m.isHome = log.with(m), addresses[:spare], true
 		}
 	}
 	w.machines[spare].layout = "alone"
@@ -133,9 +139,12 @@ func (m *machine) intent() lifecycle.Intent {
 	intent := lifecycle.Intent{ID: m.id, PeerAddr: m.address}
 	switch m.layout {
 	case "initial-cluster":
-		intent.InitialCluster = initialCluster
+		intent.InitialCluster = []message.InitialMember{{ID: m.id, PeerAddr: m.address}}
+		for _, address := range m.named() {
+			intent.InitialCluster = append(intent.InitialCluster, message.InitialMember{ID: address[:2], PeerAddr: address})
+		}
 	case "peers":
-		intent.Peers = peerList
+		intent.Peers = &message.PeerList{Addresses: m.listed, Voters: len(m.listed)}
 	case "join":
 		intent.Join = m.named()
 	default:
@@ -146,10 +155,7 @@ func (m *machine) intent() lifecycle.Intent {
 
 // named returns the addresses of the other nodes in the settings.
 func (m *machine) named() []string {
-	if m.layout == "alone" {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Clone(addresses[:spare]), func(a string) bool { return a == m.address })
+	return slices.DeleteFunc(slices.Clone(m.listed), func(a string) bool { return a == m.address })
 }
 
 func (m *machine) hello() peer.Hello {
@@ -199,17 +205,26 @@ func (w *world) facts(i int) lifecycle.Facts {
 			f.Reachable = append(f.Reachable, w.machines[k].address)
 		}
 	}
-	if w.off == 5 && m.cluster != 0 {
-		f.Join = nil
+	for _, old := range m.folders {
+		if f.SetAside && w.bug != joinsAnyCluster {
+			f.SetAsideClusters = append(f.SetAsideClusters, short(old.cluster))
+		}
 	}
 	return f
 }
 
+func short(cluster int) string { return lifecycle.Short(clusterIDs[cluster]) }
+
 func (w *world) start(i int) {
 	m := &w.machines[i]
 	m.running, m.started, m.leader, m.calls = true, w.now, -1, nil
-	record := lifecycle.FirstRecord(w.facts(i), m.record, m.former, false, false)
-	m.record, m.state = &record, lifecycle.State{Record: record}
+	if m.record == nil {
+		m.record = new(lifecycle.FirstRecord(w.facts(i), lifecycle.Record{}))
+	}
+	m.state = lifecycle.State{Record: *m.record}
+	if w.bug == forgetsStops {
+		m.state.Record.Stopped = nil
+	}
 	w.decide(i, w.facts(i))
 }
 
@@ -227,7 +242,6 @@ func (w *world) wait(seconds int) {
 				w.round(i)
 			}
 		}
-		w.observe()
 	}
 }
 
@@ -271,14 +285,11 @@ func (w *world) exchange(i int) {
 		switch k := w.dial(i, string(server.Address)); {
 		case k < 0 || k == i:
 		case w.reaches(i, k):
-			info := message.NodeInfo{Successor: m.state.News}
-			if m.index >= fsm.LogStartInterval {
-				info.Lineage = new(m.state.Record.Lineage)
+			info := message.NodeInfo{Replaces: m.state.Record.Replaces}
+			if stop := m.state.Record.Stopped; stop != nil && stop.Cause == message.StopReplaced {
+				info.ReplacedBy = stop
 			}
-			if w.off == 3 {
-				info.Successor = nil
-			}
-			if info.Lineage != nil || info.Successor != nil {
+			if len(info.Replaces) > 0 || info.ReplacedBy != nil {
 				w.tell(k, lifecycle.Answer{Info: info})
 			}
 		default:
@@ -303,24 +314,26 @@ func (w *world) connect(i, k int) error {
 	return &peer.RefusedError{ByRemote: true, Reason: "refused"}
 }
 
-func (w *world) claim(i int, other lifecycle.Answer) peer.Claim {
+func (w *world) claim(i, k int) peer.Claim {
 	m := &w.machines[i]
-	claim := m.state.Claim(other)
-	if w.off == 2 && m.index >= fsm.LogStartInterval && !m.state.Refuses() {
-		claim.Evidence, claim.Target = peer.EvidenceNamed, fsm.ClusterTag(other.Hello.ClusterID)
+	claim := m.state.Claim("")
+	switch {
+	case w.bug == copiesClaim && m.cluster > production:
+		claim.Replaces += "," + short(w.machines[k].cluster)
+	case w.bug == claimsNothing:
+		claim.Replaces = ""
 	}
 	return claim
 }
 
 // identify makes i ask k for its hello.
-func (w *world) identify(i, k int, claim peer.Claim) peer.Hello {
+func (w *world) identify(i, k int) peer.Hello {
 	a, b := &w.machines[i], &w.machines[k]
 	hello := b.hello()
 	if b.cluster != 0 && a.cluster != b.cluster {
 		call := lifecycle.Answer{Address: a.address, Hello: a.hello(), Contact: lifecycle.Asks}
-		call.Hello.Claim = claim
+		call.Hello.Claim, hello.Claim = w.claim(i, k), w.claim(k, i)
 		w.tell(k, call)
-		hello.Claim = w.claim(k, call)
 	}
 	return hello
 }
@@ -334,64 +347,96 @@ func (w *world) status(i int, address string) lifecycle.Answer {
 	return lifecycle.Answer{Address: address, Hello: m.hello(), Info: message.NodeInfo{
 		ID: m.id, ClusterID: f.ClusterID, Leader: f.Leader, LastTerm: 1, LastIndex: m.index, Members: m.known, Lost: m.state.Lost,
 		InitialCluster: message.ListOf(f.InitialCluster), Peers: f.Peers, SetAside: f.SetAside, Serving: m.leader >= 0 && m.state.Reason == "",
+		Replaces: m.state.Record.Replaces,
 	}}
 }
 
-// round does what members.Life does.
+// round does what members.Life does: it decides after each call and each answer, and then once more to act.
 func (w *world) round(i int) {
 	m, f := &w.machines[i], w.facts(i)
-	f.Asked, f.Complete = lifecycle.Probes(m.state, f), true
+	for _, call := range m.calls {
+		f.Calls = []lifecycle.Answer{call}
+		if _, goesOn := w.decide(i, f); !goesOn {
+			return
+		}
+	}
+	f.Asked, f.Calls, m.calls = lifecycle.Probes(m.state, f), nil, nil
+	for _, address := range f.Asked.Status {
+		f.Statuses = append(f.Statuses, w.status(i, address))
+		if _, goesOn := w.decide(i, f); !goesOn {
+			return
+		}
+	}
 	for _, address := range f.Asked.Hello {
 		a := lifecycle.Answer{Address: address, Err: errSilent}
 		if k := w.dial(i, address); k >= 0 {
-			a.Hello, a.Err = w.identify(i, k, peer.Claim{Index: m.index}), nil
-			if claim := w.claim(i, a); claim.Evidence > 0 {
-				w.identify(i, k, claim)
-			}
+			a.Hello, a.Err = w.identify(i, k), nil
 		}
 		f.Hellos = append(f.Hellos, a)
+		if _, goesOn := w.decide(i, f); !goesOn {
+			return
+		}
 	}
-	for _, address := range f.Asked.Status {
-		f.Statuses = append(f.Statuses, w.status(i, address))
+	f.Complete = true
+	action, _ := w.decide(i, f)
+	outcome := lifecycle.Outcome{Kind: action.Kind, Via: action.Via}
+	switch action.Kind {
+	case lifecycle.Found:
+		w.found(i, action.Members)
+	case lifecycle.AskToJoin:
+		outcome.Err = w.admit(i, action.Via)
+	default:
+		return
 	}
-	f.Calls, m.calls = m.calls, nil
-	action := w.decide(i, f)
-	if action.Kind == lifecycle.Found {
-		w.book.fail("%s bootstraps an empty cluster after a set-aside", m.id)
-	}
-	if action.Kind == lifecycle.AskToJoin {
-		err := w.admit(i, action.Via)
-		f = w.facts(i)
-		f.Outcome = &lifecycle.Outcome{Kind: action.Kind, Via: action.Via, Err: err}
-		w.decide(i, f)
-	}
+	f = w.facts(i)
+	f.Outcome = &outcome
+	w.decide(i, f)
 }
 
-func (w *world) decide(i int, f lifecycle.Facts) lifecycle.Action {
+// decide makes one decision, and reports whether the process has survived it.
+func (w *world) decide(i int, f lifecycle.Facts) (action lifecycle.Action, goesOn bool) {
 	m := &w.machines[i]
-	if w.off == 1 {
-		m.state.Record.Heard = nil
-	}
 	state, action := lifecycle.Decide(m.state, f)
+	if w.bug == reportsNothing {
+		state.Conflict = ""
+	}
 	if action.Kind == lifecycle.Exit {
+		w.noteExit(i)
 		m.running = false
-		return lifecycle.Action{}
+		return lifecycle.Action{}, false
 	}
 	if crash := m.crash; crash != never && !sameRecord(&state.Record, m.record) {
 		m.crash = never
-		if w.off == 4 { // it acts first
+		if w.bug == actsBeforeItSaves {
 			m.state = state
-			w.observe()
+			w.noteState(i)
 		}
 		if crash == afterSave {
 			m.record = &state.Record
 		}
 		w.start(i)
-		return lifecycle.Action{}
+		return lifecycle.Action{}, false
 	}
 	m.state, m.record = state, new(state.Record)
-	w.noteHeard(i, f)
-	return action
+	w.noteState(i)
+	return action, true
+}
+
+// found bootstraps an empty cluster. members is empty unless i is the node that writes the first entry.
+func (w *world) found(i int, members []message.InitialMember) {
+	if len(members) == 0 {
+		return
+	}
+	w.clusters++
+	log := raftLog{cluster: w.clusters, index: 1}
+	for _, member := range members {
+		k := w.dial(i, member.PeerAddr)
+		w.noteBootstrap(k)
+		log = log.with(&w.machines[k])
+	}
+	for _, member := range members {
+		w.machines[w.dial(i, member.PeerAddr)].raftLog = log
+	}
 }
 
 func sameRecord(a, b *lifecycle.Record) bool {
@@ -412,12 +457,12 @@ func (w *world) admit(i int, via string) error {
 		return counter.Errorf(counter.NoLeader, "no leader")
 	}
 	leader := &w.machines[at]
+	w.noteJoin(i, leader.cluster)
 	if old := leader.memberAt(m.address); !slices.Contains(leader.admitted, m.incarnation) {
 		if old >= 0 && (m.layout != "peers" || !w.remove(at, old)) {
 			return counter.Errorf(counter.OutcomeUnknown, "remove the member at this address")
 		}
 		leader.raftLog = leader.with(m)
-		w.noteJoin(i, leader.cluster)
 	}
 	m.cluster = leader.cluster
 	w.replicate(at)
@@ -443,38 +488,6 @@ func (w *world) remove(at, position int) bool {
 func (w *world) newIncarnation(m *machine) {
 	w.serial++
 	m.incarnation = fmt.Sprint("later-", w.serial)
-}
-
-func (w *world) setAside(i int) {
-	m := &w.machines[i]
-	if m.cluster != 0 {
-		m.former = append(slices.Clip(m.former), lifecycle.Short(clusterIDs[m.cluster]))
-	}
-	w.noteSetAside(i)
-	m.running, m.setAside, m.raftLog, m.record = false, true, raftLog{}, nil
-	w.newIncarnation(m)
-	if m.layout == "peers" {
-		m.id = m.incarnation
-	}
-}
-
-// beginCluster restores the backup of production on a machine, or recovers its data, and starts its node.
-func (w *world) beginCluster(i int, recovers bool, skew time.Duration) {
-	m := &w.machines[i]
-	record, source := lifecycle.Restored(clusterIDs[production]), production
-	if recovers {
-		record, source = lifecycle.Recovered(clusterIDs[m.cluster], *m.record), m.cluster
-	} else {
-		w.setAside(i)
-	}
-	w.clusters++
-	w.noteRestore(i, w.clusters, source)
-	w.newIncarnation(m)
-	m.record, m.raftLog = &record, raftLog{
-		cluster: w.clusters, index: uint64(w.now.Add(skew).UnixMicro()), known: []string{m.id}, admitted: []string{m.incarnation},
-		servers: []raft.Server{{ID: raft.ServerID(m.id), Address: raft.ServerAddress(m.id)}},
-	}
-	w.start(i)
 }
 
 // acknowledges reports whether a write that is sent to a machine succeeds.

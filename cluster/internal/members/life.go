@@ -92,9 +92,8 @@ func (l *Life) Called(call lifecycle.Answer) {
 
 // Claim is peer.Config.Claim.
 func (l *Life) Claim(asker peer.Hello) peer.Claim {
-	call := lifecycle.Answer{Address: asker.PeerAddr, Hello: asker, Contact: lifecycle.Asks}
-	l.Called(call)
-	return l.Members.Life.Load().Claim(call)
+	l.Called(lifecycle.Answer{Address: asker.PeerAddr, Hello: asker, Contact: lifecycle.Asks})
+	return l.Members.Life.Load().Claim(asker.ClusterID)
 }
 
 // Run works until ctx ends.
@@ -149,14 +148,14 @@ func (l *Life) round(ctx context.Context) error {
 	return l.pause(ctx)
 }
 
-// askHello asks for the hello at an address. It then makes this node's claim, if
-// it has one: the other node may not know this one's address.
+// askHello asks for the hello at an address, and makes this node's claim there. It repeats the claim to a
+// replaced node in the form that 0.24.0 understands, which names that node's cluster.
 func (l *Life) askHello(ctx context.Context, address string, answers chan<- lifecycle.Answer) {
 	ctx, cancel := context.WithTimeout(ctx, l.Raft.Deadlines.Dial())
 	defer cancel()
 	a := lifecycle.Answer{Address: address}
-	a.Hello, a.Err = l.Port.IdentifyWith(ctx, address, peer.Claim{Index: l.Raft.LastIndex()})
-	if claim := l.Members.Life.Load().Claim(a); claim.Evidence > 0 {
+	a.Hello, a.Err = l.Port.IdentifyWith(ctx, address, l.Members.Life.Load().Claim(""))
+	if claim := l.Members.Life.Load().Claim(a.Hello.ClusterID); claim.Evidence > 0 {
 		_, _ = l.Port.IdentifyWith(ctx, address, claim) // the next round repeats it
 	}
 	answers <- a
@@ -242,6 +241,9 @@ func (l *Life) observe() {
 		ClusterID: l.Identity.ClusterID(), Incarnation: l.Identity.Incarnation(), HighestLevel: uint8(l.Raft.Machine.HighestLevel()),
 	}
 	local.SetAside = len(local.Servers) == 0 && l.Storage.IsSetAside()
+	if local.SetAside {
+		local.SetAsideClusters = l.Storage.FormerClusters()
+	}
 	if l.Peers != nil && local.Leader == "" {
 		local.LastTerm = l.Raft.LastTerm()
 	}
@@ -267,9 +269,12 @@ func (l *Life) log(previous, state *lifecycle.State) {
 	isDue := state.Detail != l.logged && time.Since(l.loggedAt) >= lifeLogInterval
 	switch {
 	case state.Refusal() != "" && (isDue || state.Reason != previous.Reason):
-		l.Logger.Warn("this node serves no clients, because another cluster runs", "node", l.Raft.ID, "reason", state.Detail)
+		l.Logger.Warn("this node serves no clients until an operator acts", "node", l.Raft.ID, "reason", state.Detail)
+	case state.Conflict != "" && previous.Conflict == "":
+		l.Logger.Warn("another cluster runs beside this one; run tally check", "node", l.Raft.ID, "reason", state.Conflict)
+		return
 	case previous.Refuses() && !state.Refuses():
-		l.Logger.Info("no other cluster answers, so this node now serves clients", "node", l.Raft.ID)
+		l.Logger.Info("this node has checked for other clusters, and now serves clients", "node", l.Raft.ID)
 	case state.Reason == counter.ReasonNoPlace && isDue && l.facts.Complete:
 		if l.Peers != nil { // also a member that has lost its leader
 			l.Logger.Info("waiting for the peers", "node", l.Raft.ID, "reason", state.Detail)

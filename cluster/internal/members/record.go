@@ -12,28 +12,50 @@ import (
 	"tally/internal/replication/storage"
 )
 
-// recordKey names the lifecycle.Record in the stable store. A new format needs a new number.
-var recordKey = []byte("Lifecycle1")
+// The keys in the stable store. A new format needs a new number.
+var (
+	recordKey        = []byte("Lifecycle2") // a lifecycle.Record
+	earlierRecordKey = []byte("Lifecycle1") // an earlierRecord
+	joiningKey       = []byte("Joining")    // up to 0.23.0: 1 for lifecycle.Record.Joining
+)
 
-// ReadRecord returns the stored record of a node, or nil if it has none.
-func ReadRecord(stable raft.StableStore) (*lifecycle.Record, error) {
-	data, err := stable.Get(recordKey)
+// earlierRecord is the part of the record of 0.24.0 that means the same as today. It is also written, because
+// after a rollback, that release would otherwise infer from addresses and folders which clusters to stop.
+type earlierRecord struct {
+	Joining   bool     `json:"joining,omitempty"`
+	WaitEnded bool     `json:"waitEnded,omitempty"`
+	Foreign   []string `json:"foreign,omitempty"`
+}
+
+// readJSON decodes the value of a key, and reports whether there is one.
+func readJSON(stable raft.StableStore, key []byte, value any) (found bool, err error) {
+	data, err := stable.Get(key)
 	if errors.Is(err, storage.ErrKeyNotFound) || err == nil && len(data) == 0 {
-		return nil, nil
+		return false, nil
 	}
-	record := new(lifecycle.Record)
-	if err == nil && json.Unmarshal(data, record) != nil {
+	if err == nil && json.Unmarshal(data, value) != nil {
 		err = storage.ErrDamaged
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot read %s in the stable store: %w", recordKey, err)
+		return false, fmt.Errorf("cannot read %s in the stable store: %w", key, err)
 	}
-	return record, nil
+	return true, nil
+}
+
+// ReadRecord returns the stored record of a node, and whether it has one.
+func ReadRecord(stable raft.StableStore) (record lifecycle.Record, found bool, err error) {
+	found, err = readJSON(stable, recordKey, &record)
+	return record, found, err
 }
 
 // SaveRecord stores a record durably.
 func SaveRecord(stable raft.StableStore, record lifecycle.Record) error {
-	if err := stable.Set(recordKey, message.ToJSON(record)); err != nil {
+	earlier := earlierRecord{Joining: record.Joining, WaitEnded: record.Served, Foreign: record.Foreign}
+	err := stable.Set(earlierRecordKey, message.ToJSON(earlier))
+	if err == nil {
+		err = stable.Set(recordKey, message.ToJSON(record))
+	}
+	if err != nil {
 		return fmt.Errorf("cannot save %s in the stable store: %w", recordKey, err)
 	}
 	return nil
@@ -41,18 +63,34 @@ func SaveRecord(stable raft.StableStore, record lifecycle.Record) error {
 
 // beginRecord returns the record with which a process begins, once it is on disk.
 func beginRecord(store *storage.Store, facts lifecycle.Facts) (lifecycle.Record, error) {
-	stored, err := ReadRecord(store.Stable)
-	if err != nil {
-		return lifecycle.Record{}, err
+	record, found, err := ReadRecord(store.Stable)
+	if err != nil || found {
+		return record, err
 	}
-	var flags [2]bool
-	for i, key := range []string{"Joining", "RestoredAlone"} { // what 0.23.0 has stored instead
-		value, err := store.Stable.GetUint64([]byte(key))
-		if err != nil && !errors.Is(err, storage.ErrKeyNotFound) {
-			return lifecycle.Record{}, fmt.Errorf("cannot read %s in the stable store: %w", key, err)
-		}
-		flags[i] = value == 1
+	joining, err := store.Stable.GetUint64(joiningKey)
+	if err != nil && !errors.Is(err, storage.ErrKeyNotFound) {
+		return record, fmt.Errorf("cannot read %s in the stable store: %w", joiningKey, err)
 	}
-	record := lifecycle.FirstRecord(facts, stored, store.FormerClusters(), flags[0], flags[1])
+	var earlier earlierRecord
+	if found, err = readJSON(store.Stable, earlierRecordKey, &earlier); err != nil {
+		return record, err
+	} else if !found {
+		earlier.Joining = joining == 1
+	}
+	record = lifecycle.FirstRecord(facts, lifecycle.Record{Joining: earlier.Joining, Served: earlier.WaitEnded, Foreign: earlier.Foreign})
 	return record, SaveRecord(store.Stable, record)
+}
+
+// SetAsideClusters returns the short ID of each cluster whose data lies set aside in a data directory, with
+// the clusters that it replaces.
+func SetAsideClusters(dir string) map[string][]string {
+	clusters := map[string][]string{}
+	for id, data := range storage.ReadSetAside(dir, recordKey) {
+		var record lifecycle.Record
+		_ = json.Unmarshal(data, &record) // without a readable record, it replaces none
+		if len(record.Replaces) >= len(clusters[id]) {
+			clusters[id] = record.Replaces
+		}
+	}
+	return clusters
 }

@@ -39,7 +39,7 @@ func (w *Writer) RefuseBootstrap(ctx context.Context) string {
 		w.guard.refusal = fmt.Sprintf("cannot see whether %s has the archive of an earlier cluster (%v); correct the settings, or start without --backup-to", location, err)
 	} else if restorable {
 		w.guard.refusal = fmt.Sprintf(`this node is empty, but %[1]s has the archive of an earlier cluster (%[2]s); `+
-			`to get its data back, stop the nodes and run "tally restore %[1]s --node-id ID --data-dir DIR" on one of them, `+
+			`to get its data back, stop the nodes and run "tally restore %[1]s --replace --node-id ID --data-dir DIR" on one of them, `+
 			`or with --peers add --restore-from %[1]s; `+
 			`to start anew, give --backup-to another prefix or directory`, location, strings.Join(names, ", "))
 	} else if len(names) > 0 {

@@ -61,8 +61,8 @@ func TestJudge(t *testing.T) {
 		}
 	}
 	noLeader := func(f *health.Facts) { f.Cluster.Leader = nil }
-	restore := func(state counter.RestoreState) change {
-		return func(f *health.Facts) { f.Cluster.Restore, f.Cluster.NotReady = state, "why; what to do" }
+	stopped := func(reason counter.Reason) change {
+		return func(f *health.Facts) { f.Cluster.Reason, f.Cluster.NotReady = reason, "why; what to do" }
 	}
 	overdue := archive(counter.Archive{IntervalSeconds: 3600, LagSeconds: 3901})
 
@@ -88,14 +88,13 @@ func TestJudge(t *testing.T) {
 		"this node is cut off":  {[]change{noLeader, silent(1), silent(2), overdue}, "no_quorum!"},
 		"all are cut off":       {[]change{noLeader, silent(1), silent(2), answers("n2", "c"), answers("n3", "c")}, "no_quorum!"},
 		"this node was removed": {[]change{noLeader, silent(0), silent(1), silent(2), func(f *health.Facts) { f.Cluster.Node = "n4" }}, "not_a_member!"},
-		"waiting":               {[]change{restore(counter.RestoreWaiting), answers("n1", "c"), answers("n2", "d")}, "restore_waiting!"},
-		"replaced":              {[]change{restore(counter.RestoreReplaced), silent(2)}, "cluster_replaced!"},
+		"refused":               {[]change{stopped(counter.ReasonOldCluster), answers("n1", "c"), answers("n2", "d")}, "restore_refused!"},
+		"replaced":              {[]change{stopped(counter.ReasonReplaced), silent(2)}, "cluster_replaced!"},
 		"a replaced endpoint": {[]change{answers("n1", "c"), answers("n2", "d"), func(f *health.Facts) {
-			f.Views[1].Cluster.Restore, f.Views[1].Cluster.NotReady = counter.RestoreReplaced, "why; what to do"
+			f.Views[1].Cluster.Reason, f.Views[1].Cluster.NotReady = counter.ReasonReplaced, "why; what to do"
 		}}, "cluster_replaced!"},
-		"its settings name another cluster": {[]change{func(f *health.Facts) {
-			f.Cluster.Reason, f.Cluster.NotReady = counter.ReasonWrongCluster, "why; what to do"
-		}, symptoms("n1", counter.Symptoms{NotReady: "why; what to do"})}, "different_clusters!"},
+		"another cluster":       {[]change{symptoms("n2", counter.Symptoms{OtherCluster: "x"}), symptoms("n3", counter.Symptoms{OtherCluster: "y"})}, "different_clusters!"},
+		"an outdated address":   {[]change{symptoms("n2", counter.Symptoms{UnknownAddresses: "x"})}, "unknown_address?"},
 		"two clusters":          {[]change{silent(2), answers("n1", "c"), answers("n2", ""), answers("n3", "d")}, "different_clusters! member_unreachable"},
 		"behind":                {[]change{behind(10_001), symptoms("n3", counter.Symptoms{NotReady: "catching up"})}, "member_behind"},
 		"far behind":            {[]change{behind(1_000_001)}, "member_behind!"},

@@ -232,8 +232,8 @@ func incidents() []incident {
 				n.Configure(func(c *server.Config) { c.InitialCluster, c.BackupTo = nil, "" })
 				n.Start()
 			},
-			findings: []string{"member_unreachable"}, withAllEndpoints: []string{"different_clusters", "member_unreachable"},
-			alerts: []string{"TallyMemberUnreachable n3", "TallyNoLeader"}, // which counts two
+			findings: []string{"different_clusters", "member_unreachable"},
+			alerts:   []string{"TallyMemberUnreachable n3", "TallyNoLeader"}, // which counts two
 		},
 		{
 			name: "a list of peers is wrong", section: "Nodes disagree about the cluster", minutes: 32,

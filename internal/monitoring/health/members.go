@@ -29,12 +29,19 @@ func DifferentClusters(views []View) string {
 const CompareClusters = "find out which one has your data by running this for each: tally status --endpoints ADDRESS"
 
 // clusters reports the first node that serves no clients because of another cluster, which also explains
-// why the endpoints belong to different clusters.
+// why the endpoints belong to different clusters. Otherwise it reports two clusters that may both serve.
 func (j *judge) clusters() {
 	for _, view := range slices.Concat([]View{{Cluster: j.Cluster}}, j.Views) {
 		if code := otherClusterCode(view.Cluster); code != "" {
 			text, next, _ := strings.Cut(view.Cluster.NotReady, "; ")
 			j.critical(code, text, next)
+			return
+		}
+	}
+	for id, report := range j.reports {
+		if other := report.Symptoms.OtherCluster; other != "" {
+			j.critical("different_clusters", id+" has found that "+other,
+				"find out which cluster has your data, and then stop the nodes of the other one, or correct the addresses in the settings")
 			return
 		}
 	}
@@ -46,13 +53,11 @@ func (j *judge) clusters() {
 // otherClusterCode returns the code of the finding for a node that serves no clients because of another
 // cluster, or "".
 func otherClusterCode(cluster counter.Cluster) string {
-	switch {
-	case cluster.Restore == counter.RestoreWaiting:
-		return "restore_waiting"
-	case cluster.Restore == counter.RestoreReplaced:
+	switch cluster.Reason {
+	case counter.ReasonOldCluster:
+		return "restore_refused"
+	case counter.ReasonReplaced:
 		return "cluster_replaced"
-	case cluster.Reason == counter.ReasonWrongCluster:
-		return "different_clusters"
 	}
 	return ""
 }
@@ -115,6 +120,12 @@ func (j *judge) members() {
 		if mismatch := report.Symptoms.PeersMismatch; mismatch != "" {
 			j.notice("peers_differ", id+" disagrees about the peers: "+mismatch, "give all nodes the same --peers and --voters, and start every node that --peers lists")
 			break // the other nodes report the same difference
+		}
+	}
+	for id, report := range j.reports {
+		if addresses := report.Symptoms.UnknownAddresses; addresses != "" {
+			j.notice("unknown_address", "the settings of "+id+" name "+addresses+", where the cluster has no member",
+				"add the missing node, or set join to the addresses of the present members and restart "+id)
 		}
 	}
 }

@@ -25,19 +25,25 @@ type Hello struct {
 }
 
 // Claim is what a node tells a node of another cluster, which decides from it whether its own cluster was
-// replaced. Without Evidence, it claims nothing.
+// replaced. The zero value claims nothing.
 type Claim struct {
+	Replaces string // the short IDs of the clusters that the sender's replaces, with commas between them
+	New      bool   // the sender has never served, so Replaces stops no node yet
+	Idle     bool   // the sender is stopped, or its cluster has no leader
+
+	// Only nodes of 0.24.0 read these fields.
 	Index    uint64 // of the last log entry
-	Target   uint32 // the tag of the cluster that the sender's has replaced
-	Evidence Evidence
+	Target   uint32 // the tag of the receiver's cluster, if the sender's replaces it
+	Evidence uint8  // EvidenceProven if Target is set
 }
 
-// Evidence says how sure a restored cluster is that it was meant to replace another one.
-type Evidence uint8
+// EvidenceProven makes a node of 0.24.0 stop serving for as long as it receives the claim.
+const EvidenceProven = 2
 
+// The bits of a claim's flags.
 const (
-	EvidenceNamed  Evidence = 1 // its settings named a node of that cluster
-	EvidenceProven Evidence = 2 // one of its members had data of that cluster
+	claimNew = 1 << iota
+	claimIdle
 )
 
 const claimBytes = 8 + 4 + 1
@@ -85,10 +91,12 @@ type Progress struct {
 //
 // A byte with the protocol follows, and then a claim, unless they are zero:
 //
-//	+----------+-------+--------+--------------+
-//	| protocol | index | target | evidence     |
-//	| byte     | u64   | u32    | byte, 0 to 2 |
-//	+----------+-------+--------+--------------+
+//	+----------+-------+--------+--------------+---------------------+----------+
+//	| protocol | index | target | evidence     | flags               | replaces |
+//	| byte     | u64   | u32    | byte, 0 to 2 | byte: 1 new, 2 idle | s        |
+//	+----------+-------+--------+--------------+---------------------+----------+
+//
+// The last two fields are left out if both are zero, as they always are from 0.24.0.
 //
 // Numbers are big endian. The CRC covers everything before it. These layouts are the same at
 // every cluster level, so that all builds can refuse each other with a reason. A newer build may
@@ -189,7 +197,18 @@ func (h Hello) appendTo(dst []byte) []byte {
 }
 
 func (c Claim) appendTo(dst []byte) []byte {
-	return append(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(dst, c.Index), c.Target), byte(c.Evidence))
+	dst = append(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(dst, c.Index), c.Target), c.Evidence)
+	var flags byte
+	if c.New {
+		flags |= claimNew
+	}
+	if c.Idle {
+		flags |= claimIdle
+	}
+	if flags == 0 && c.Replaces == "" {
+		return dst
+	}
+	return appendString(append(dst, flags), c.Replaces)
 }
 
 func decodeHello(body []byte) (Hello, error) {
@@ -206,7 +225,10 @@ func decodeHello(body []byte) (Hello, error) {
 		h.Protocol = r.Byte()
 	}
 	if r.Remaining() >= claimBytes {
-		h.Claim = Claim{Index: r.Uint64(), Target: r.Uint32(), Evidence: Evidence(r.Byte())}
+		h.Claim = Claim{Index: r.Uint64(), Target: r.Uint32(), Evidence: r.Byte()}
+		if flags, replaces := r.Byte(), r.ShortText(); r.Err == nil {
+			h.Claim.New, h.Claim.Idle, h.Claim.Replaces = flags&claimNew != 0, flags&claimIdle != 0, string(replaces)
+		}
 	}
 	return h, nil
 }

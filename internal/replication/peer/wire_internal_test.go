@@ -47,6 +47,21 @@ const goldenHello = "544c5970" + "01" + "02" + "0050" +
 	"0000000000000004" + "0000000000000005" + "0000000000000006" +
 	"055f9790"
 
+func TestClaimWithReplacedClustersKeepsItsBytes(t *testing.T) {
+	older := fullHello(t)
+	for flags, claim := range []Claim{{}, {New: true}, {Idle: true}, {New: true, Idle: true}} {
+		h := older
+		h.Claim.New, h.Claim.Idle, h.Claim.Replaces = claim.New, claim.Idle, "a,b"
+		data := h.appendTo(nil)
+		if want := append(older.appendTo(nil), byte(flags), 0, 3, 'a', ',', 'b'); !bytes.Equal(data, want) {
+			t.Errorf("bytes\n%x, want\n%x", data, want)
+		}
+		if got, err := decodeHello(data); err != nil || got != h {
+			t.Errorf("read %+v, error %v", got, err)
+		}
+	}
+}
+
 func TestHelloKeepsItsBytes(t *testing.T) {
 	older := fullHello(t)
 	older.Protocol, older.Claim = 0, Claim{}

@@ -112,3 +112,14 @@ func boltError(err error) error {
 	}
 	return err
 }
+
+// readStable reads one value of a stable store that no node uses, and changes nothing.
+func readStable(path string, key []byte) (_ []byte, err error) {
+	defer recoverFault(debug.SetPanicOnFault(true), &err)
+	store, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{ReadOnly: true, Timeout: boltLockWait}})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, store.Close()) }()
+	return store.Get(key)
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -102,14 +103,40 @@ func (s *Store) FormerClusters() []string {
 // clusterInName finds what clusterSuffix has put into the name of a folder.
 var clusterInName = regexp.MustCompile(`-cluster-([0-9a-f]{8})\b`)
 
-func formerClusters(dir string) (clusters []string) {
-	folders, _ := os.ReadDir(filepath.Join(dir, setAsideDir)) // most directories have none
-	for _, folder := range folders {
-		if match := clusterInName.FindStringSubmatch(folder.Name()); match != nil {
-			clusters = append(clusters, match[1])
+// setAsideFolders yields the short ID of a cluster and the path for each folder that SetAside has filled in dir.
+func setAsideFolders(dir string) iter.Seq2[string, string] {
+	return func(yield func(cluster, path string) bool) {
+		folders, _ := os.ReadDir(filepath.Join(dir, setAsideDir)) // most directories have none
+		for _, folder := range folders {
+			match := clusterInName.FindStringSubmatch(folder.Name())
+			if match != nil && !yield(match[1], filepath.Join(dir, setAsideDir, folder.Name())) {
+				return
+			}
 		}
 	}
+}
+
+func formerClusters(dir string) (clusters []string) {
+	for cluster := range setAsideFolders(dir) {
+		clusters = append(clusters, cluster)
+	}
 	return clusters
+}
+
+// ReadSetAside yields the first 8 characters of a cluster's ID for each folder in which its data lies set
+// aside in dir. With it comes the value of a key in that data's stable store, or nil if it cannot be read.
+func ReadSetAside(dir string, key []byte) iter.Seq2[string, []byte] {
+	return func(yield func(cluster string, value []byte) bool) {
+		for cluster, path := range setAsideFolders(dir) {
+			if _, err := os.Lstat(filepath.Join(path, identityFile)); errors.Is(err, fs.ErrNotExist) {
+				continue // the data was moved back
+			}
+			value, _ := readStable(filepath.Join(path, stableFile), key) // corrupt data is set aside, too
+			if !yield(cluster, value) {
+				return
+			}
+		}
+	}
 }
 
 // isSetAside is also true if the disk fails, because waiting is safer than an empty cluster. SetAside

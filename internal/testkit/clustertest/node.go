@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -204,8 +205,19 @@ func (n *Node) CopyOf(original *Node) {
 }
 
 // Recover crashes the node and converts its data into a new single-node cluster, like "tally
-// recover".
-func (n *Node) Recover() cluster.Survivor {
+// recover --replace" with the IDs of the clusters that were set aside on its disk, and of the others.
+func (n *Node) Recover(others ...string) cluster.Survivor {
+	n.cluster.t.Helper()
+	return n.recover(cluster.Purpose{Replace: true, IDs: slices.Concat(n.Disk().FormerClusters, others)})
+}
+
+// RecoverCopy is Recover with --copy.
+func (n *Node) RecoverCopy() {
+	n.cluster.t.Helper()
+	n.recover(cluster.Purpose{Copy: true})
+}
+
+func (n *Node) recover(purpose cluster.Purpose) cluster.Survivor {
 	t := n.cluster.t
 	t.Helper()
 	id := n.MemberID()
@@ -221,7 +233,8 @@ func (n *Node) Recover() cluster.Survivor {
 	from, to := open(old), open(disk)
 	machine := fsm.NewMachine(fsm.Config{})
 	survivor, err := cluster.ReadSurvivor(from, machine)
-	if err = errors.Join(err, cluster.BeginCluster(to, machine, &survivor), from.Close(), to.Close()); err != nil {
+	replaces, doubt := cluster.ResolvePurpose(purpose, t.TempDir(), survivor.ClusterID, &survivor)
+	if err = errors.Join(err, doubt, cluster.BeginCluster(to, machine, cluster.Beginning{Replaces: replaces}), from.Close(), to.Close()); err != nil {
 		t.Fatalf("cannot recover %s: %v", n.ID, err)
 	}
 	disk.Kill()
@@ -230,9 +243,20 @@ func (n *Node) Recover() cluster.Survivor {
 	return survivor
 }
 
-// Restore crashes the node and gives it the data of a backup, like "tally restore". Unless its data was set
-// aside before, the node is a new machine.
+// Restore crashes the node and gives it the data of a backup, like "tally restore --replace" with the ID of
+// the backup's cluster. Unless its data was set aside before, the node is a new machine.
 func (n *Node) Restore(backup []byte) {
+	n.cluster.t.Helper()
+	n.restore(backup, true)
+}
+
+// RestoreCopy is Restore with --copy.
+func (n *Node) RestoreCopy(backup []byte) {
+	n.cluster.t.Helper()
+	n.restore(backup, false)
+}
+
+func (n *Node) restore(backup []byte, replaces bool) {
 	t := n.cluster.t
 	t.Helper()
 	n.Crash()
@@ -240,7 +264,10 @@ func (n *Node) Restore(backup []byte) {
 	disk.FormerClusters = n.Disk().FormerClusters
 	store, err := storage.Assemble(disk.Open(), storage.Config{NodeID: n.ID, HighestLevel: uint8(fsm.HighestLevel), Fatal: func(err error) { t.Error(err) }})
 	if err == nil {
-		err = errors.Join(machine.Restore(io.NopCloser(bytes.NewReader(backup))), cluster.BeginCluster(store, machine, nil), store.Close())
+		err = machine.Restore(io.NopCloser(bytes.NewReader(backup)))
+		purpose := cluster.Purpose{Replace: replaces, Copy: !replaces, IDs: []string{machine.ClusterID()}}
+		set, doubt := cluster.ResolvePurpose(purpose, t.TempDir(), machine.ClusterID(), nil)
+		err = errors.Join(err, doubt, cluster.BeginCluster(store, machine, cluster.Beginning{Replaces: set}), store.Close())
 	}
 	if err != nil {
 		t.Fatalf("cannot restore %s: %v", n.ID, err)

@@ -100,7 +100,7 @@ func testData(t *testing.T, release, store string, end func(*cluster, *launch.No
 	t.Log("the backup")
 	n1.DataDir = filepath.Join(dir, "restored")
 	c.tally(*checkout, "backup", "--check", backup)
-	c.tally(*checkout, "restore", backup, "--node-id", n1.ID, "--data-dir", n1.DataDir, "--log-store", store)
+	c.tally(*checkout, "restore", backup, "--copy", "--node-id", n1.ID, "--data-dir", n1.DataDir, "--log-store", store)
 	c.serve(*checkout, nodes[:1])
 	c.client = c.connect("writer", []string{n1.URL()}, client.WithoutDiscovery()) // of the new cluster
 	// A restore gives all groups one revision, above those of the old cluster.

@@ -81,7 +81,7 @@ func testHistoryAndGuests(t *testing.T, release string) {
 	for _, n := range s.nodes {
 		s.kill(n)
 	}
-	output(t, *checkout, "recover", "--force", "--data-dir", n1.DataDir)
+	output(t, *checkout, "recover", "--replace", "--force", "--data-dir", n1.DataDir)
 	s.serve(*checkout, s.nodes[:1], s.flags...)
 	s.client = s.connectAs(s.admin, n1)
 	s.use()

@@ -89,7 +89,7 @@ func testArchive(t *testing.T, release string) {
 		t.Errorf("the last state of the release is\n%s\nwant\n%s", got, before)
 	}
 	n.DataDir = filepath.Join(t.TempDir(), "restored")
-	c.tally(*checkout, "restore", archive, "--node-id", n.ID, "--data-dir", n.DataDir)
+	c.tally(*checkout, "restore", archive, "--copy", "--node-id", n.ID, "--data-dir", n.DataDir)
 	c.serve(*checkout, nodes)
 	c.client = c.connect("writer", []string{n.URL()}, client.WithoutDiscovery()) // of the new cluster
 	c.retry(c.client, changes)

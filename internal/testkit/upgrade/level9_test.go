@@ -101,7 +101,7 @@ func TestRiseToLevel9(t *testing.T) {
 	n.DataDir, c.nodes = filepath.Join(t.TempDir(), "restored"), c.nodes[:1]
 	c.tally(*checkout, "backup", "--check", archive)
 	keepOldestBase(t, archive, beforeRise)
-	c.tally(*checkout, "restore", archive, "--node-id", n.ID, "--data-dir", n.DataDir)
+	c.tally(*checkout, "restore", archive, "--copy", "--node-id", n.ID, "--data-dir", n.DataDir)
 	c.serve(*checkout, c.nodes)
 	c.client = c.connect("all", []string{n.URL()}, client.WithoutDiscovery()) // of the new cluster
 	for i := range data.Groups {

@@ -299,14 +299,14 @@ func TestClusterRepairsItself(t *testing.T) {
 // announced.
 func (d disks) recoverByForce(t *testing.T, n *clustertest.Node, want int64, dropsEntries bool) {
 	t.Helper()
-	announced, err := server.Recover(t.Context(), d.path(n), false)
+	announced, err := server.Recover(t.Context(), d.path(n), server.Purpose{Replace: true}, false)
 	if !errors.Is(err, server.ErrCorrupt) {
 		t.Fatalf("without force: %v", err)
 	}
 	if from := fmt.Sprintf("entries %d to ", announced.Survivor.LastIndex+1); strings.HasPrefix(announced.Survivor.Dropped, from) != dropsEntries {
 		t.Errorf("after entry %d, it would drop %q", announced.Survivor.LastIndex, announced.Survivor.Dropped)
 	}
-	done, err := server.Recover(t.Context(), d.path(n), true)
+	done, err := server.Recover(t.Context(), d.path(n), server.Purpose{Replace: true}, true)
 	if err != nil || done.Survivor.LastIndex != announced.Survivor.LastIndex {
 		t.Fatalf("with force: %+v, %v; announced: %+v", done, err, announced)
 	}
@@ -408,7 +408,7 @@ func TestRecoveryWithoutTheStructureOfTheLog(t *testing.T) {
 				}
 			})
 		}
-		r, err := server.Recover(t.Context(), d.path(n), true)
+		r, err := server.Recover(t.Context(), d.path(n), server.Purpose{Replace: true}, true)
 		if err != nil || len(r.Corruption) == 0 {
 			t.Fatalf("%+v, %v", r, err)
 		}
@@ -425,7 +425,7 @@ func TestRecoveryRefusesAnotherLog(t *testing.T) {
 			const name = `"incarnation": "`
 			copy(data[bytes.Index(data, []byte(name))+len(name):], strings.Repeat("0123456789abcdef", 2))
 		})
-		if _, err := server.Recover(t.Context(), d.path(n), true); !errors.Is(err, storage.ErrDamaged) {
+		if _, err := server.Recover(t.Context(), d.path(n), server.Purpose{Replace: true}, true); !errors.Is(err, storage.ErrDamaged) {
 			t.Errorf("got %v", err)
 		}
 	})

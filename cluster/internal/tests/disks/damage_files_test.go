@@ -375,13 +375,13 @@ func TestSnapshotOfAnotherCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		own, restored := filepath.Join(dir, n.ID), filepath.Join(dir, "restored")
-		if _, err := server.Restore(&backup, restored, n.ID, ""); err != nil {
+		if _, err := server.Restore(&backup, restored, n.ID, "", server.Purpose{Copy: true}); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.CopyFS(filepath.Join(own, "snapshots"), os.DirFS(filepath.Join(restored, "snapshots"))); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := server.Recover(t.Context(), own, false); !errors.Is(err, storage.ErrDamaged) {
+		if _, err := server.Recover(t.Context(), own, server.Purpose{Replace: true}, false); !errors.Is(err, storage.ErrDamaged) {
 			t.Errorf("recovery: %v", err)
 		}
 		for range 2 {

@@ -269,8 +269,8 @@ func TestInitialMembersWithDifferentLists(t *testing.T) {
 }
 
 // Three nodes first ran alone and are then started as one cluster. They remain three
-// separate clusters.
-func TestClustersOfTheirOwnAreNotReadyAsOne(t *testing.T) {
+// separate clusters, so each exits that finds another one.
+func TestClustersOfTheirOwnDoNotStartAsOne(t *testing.T) {
 	for name, together := range map[string]func(*server.Config){
 		"initial cluster": func(*server.Config) {},
 		"join": func(config *server.Config) {
@@ -294,14 +294,9 @@ func TestClustersOfTheirOwnAreNotReadyAsOne(t *testing.T) {
 					c.WaitLeader(n)
 				}
 				alone = false
-				for _, n := range c.Nodes() {
-					n.Restart()
-				}
 				for _, n := range c.Nodes()[1:] {
-					c.WaitFor(n.ID+" to say that it has another cluster", func() bool {
-						ok, detail := n.Ready("member")
-						return !ok && strings.Contains(detail, "n1") && strings.Contains(detail, map[string]string{"initial cluster": "empty data directory", "join": "tally set-aside"}[name])
-					})
+					n.Restart()
+					wantRefusal(t, n, "which one has the real data")
 				}
 			})
 		})

@@ -12,7 +12,7 @@ import (
 )
 
 // The time in which a restored node listens begins only when old nodes can call it.
-func TestSlowStartDoesNotEndTheWait(t *testing.T) {
+func TestSlowStartDoesNotEndTheFirstCheck(t *testing.T) {
 	onBadDays(t, func(d badDay) {
 		nodes := d.shuffled(d.Nodes()...)
 		backup, duplicate, production := d.backup(nodes[0]), nodes[0], nodes[1:]
@@ -24,7 +24,7 @@ func TestSlowStartDoesNotEndTheWait(t *testing.T) {
 		duplicate.Start()
 		duplicate.Disk().Heal()
 		d.wantUndisturbed(production...)
-		d.wantReason(duplicate, "stop the old nodes")
+		d.wantReason(duplicate, refused)
 	}, "initial-cluster")
 }
 

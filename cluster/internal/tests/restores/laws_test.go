@@ -14,7 +14,7 @@ import (
 	"tally/server"
 )
 
-// These tests check the laws of the package lifecycle on real nodes. Its search has many more sequences.
+// These tests check the law of the package lifecycle on real nodes. Its search has many more sequences.
 
 func (d badDay) backup(n *clustertest.Node) []byte {
 	d.t.Helper()
@@ -25,19 +25,20 @@ func (d badDay) backup(n *clustertest.Node) []byte {
 	return reply.Body
 }
 
-func TestSilenceDoesNotEndTheWaitOfACopy(t *testing.T) {
+func TestNodeThatHasFoundTheOldClusterStaysStopped(t *testing.T) {
 	onBadDays(t, func(d badDay) {
 		nodes := d.shuffled(d.Nodes()...)
 		backup, duplicate, production := d.backup(nodes[0]), nodes[0], nodes[1:]
 		duplicate.SetAside()
 		duplicate.Restore(backup)
+		d.WaitLeader(production...)
 		duplicate.Start()
-		d.wantReason(duplicate, "stop the old nodes")
+		d.wantReason(duplicate, refused)
 		d.Isolate(duplicate)
 		time.Sleep(noticed)
 		duplicate.Restart()
 		time.Sleep(noticed)
-		d.wantNoWrite(duplicate, "stop the old nodes")
+		d.wantNoWrite(duplicate, refused)
 		d.Heal()
 		d.wantUndisturbed(production...)
 		if reason := duplicate.Status().Reason; reason != counter.ReasonOldCluster {
@@ -58,7 +59,7 @@ func TestTestMachineAtADeadVotersAddressStopsNothing(t *testing.T) {
 				backup, production := d.backup(machine), d.Others(machine)
 				d.Isolate(machine)
 				machine.Wipe()
-				machine.Restore(backup)
+				machine.RestoreCopy(backup)
 				joinThrough(machine, "n9:9101")
 				machine.Start()
 				d.wantWhole(7, machine)
@@ -67,6 +68,7 @@ func TestTestMachineAtADeadVotersAddressStopsNothing(t *testing.T) {
 				d.Heal()
 				d.WaitLeader(production...)
 				d.wantUndisturbed(production...)
+				d.wantFinding(production[0], "different_clusters", "which cluster has your data")
 			}, "initial-cluster")
 		})
 	}
@@ -105,10 +107,6 @@ func TestOneOldNodeThatKnowsTheSuccessorIsEnough(t *testing.T) {
 			d.wantNoWrite(old[0], replaced)
 			d.wantNoWrite(old[1], replaced)
 		}
-		// The news does not keep itself alive.
-		restored.Crash()
-		time.Sleep(20 * time.Second)
-		mustIncrease(d.t, old[0], 1)
 	})
 }
 
@@ -133,8 +131,8 @@ func TestRestoredNodeAtAnotherAddressStopsTheOldCluster(t *testing.T) {
 	}, "initial-cluster")
 }
 
-// Only a node that has joined knows the old cluster, and the restored node has left.
-func TestFormerMemberTellsWhichClusterWasReplaced(t *testing.T) {
+// The restored node has left, so only a node that has joined it can tell the old cluster.
+func TestMembersLearnWhichClusterTheyReplace(t *testing.T) {
 	need.Slow(t)
 	onBadDays(t, func(d badDay) {
 		old, backup := d.Nodes(), d.backup(d.Node("n1"))
@@ -158,7 +156,7 @@ func TestFormerMemberTellsWhichClusterWasReplaced(t *testing.T) {
 }
 
 // The node loses power at its nth write of the record, or right after its first acknowledgement.
-func TestRestoredNodeThatHasServedNeverWaitsAgain(t *testing.T) {
+func TestRestoredNodeThatHasServedNeverChecksAgain(t *testing.T) {
 	need.Slow(t)
 	for n := range 3 {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
@@ -194,28 +192,92 @@ func TestRestoredNodeThatHasServedNeverWaitsAgain(t *testing.T) {
 	}
 }
 
-func TestOnlyMemberWithAWrongJoinServesNothing(t *testing.T) {
-	onBadDays(t, func(d badDay) {
-		trial := d.Add("n4")
-		trial.Start()
-		mustIncrease(d.t, trial, 100)
-		joining := true
-		trial.Configure(func(config *server.Config) {
-			if joining {
-				config.Join = []string{"n1:9101"}
-			}
-		})
-		d.Delay(trial, d.Node("n1"), 400*time.Millisecond)
-		trial.Restart()
-		d.wantNoWrite(trial, "cannot join") // not even the first one
-		d.wantNoData(trial, "cannot join")
-		d.Isolate(trial)
-		trial.Restart()
-		time.Sleep(noticed)
-		d.wantNoWrite(trial, "cannot join")
+// The operator forgets to empty a trial machine before it is to become a member.
+func TestOnlyMemberExitsIfItsSettingsGainAnotherCluster(t *testing.T) {
+	for name, settings := range map[string]func(*server.Config){
+		"join":  func(config *server.Config) { config.Join = []string{"n1:9101"} },
+		"peers": func(config *server.Config) { config.Peers = []string{"n1:9101", "n2:9101", "n4:9101"} },
+		"initial-cluster": func(config *server.Config) {
+			config.InitialCluster = []server.Member{{ID: "n1", PeerAddr: "n1:9101"}, {ID: "n4", PeerAddr: "n4:9101"}}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onBadDays(t, func(d badDay) {
+				production, trial := d.Nodes(), d.Add("n4")
+				trial.Start()
+				mustIncrease(d.t, trial, 100)
+				trial.Configure(settings)
+				for _, n := range production {
+					d.Delay(trial, n, 400*time.Millisecond)
+				}
+				trial.Restart()
+				if reply := trial.Increase(group, key, 1); reply.OK() { // not even the first one
+					d.t.Errorf("the trial answers %v", reply)
+				}
+				wantRefusal(d.t, trial, misplaced)
 
-		joining = false
-		trial.Restart()
-		d.wantWhole(100, trial)
+				alone(trial)
+				trial.Start()
+				d.wantWhole(100, trial)
+				d.wantWhole(7, production...)
+			}, "initial-cluster")
+		})
+	}
+}
+
+// A single server that is about to grow has served with its --join before a trial appears at that address.
+func TestOnlyMemberWithUnchangedSettingsOnlyReportsAnotherCluster(t *testing.T) {
+	onBadDays(t, func(d badDay) {
+		single, trial := d.Add("n4"), d.Add("n5")
+		single.Start()
+		mustIncrease(d.t, single, 100)
+		joinThrough(single, "n5:9101")
+		single.Restart()
+		d.wantWhole(100, single)
+		trial.Start()
+		waitReady(d.t, d.Cluster, trial)
+		single.Restart()
+		d.wantWhole(100, single)
+		d.wantFinding(single, "different_clusters", "which cluster has your data")
 	}, "initial-cluster")
+}
+
+func TestAddressOfNoMemberIsReported(t *testing.T) {
+	onBadDays(t, func(d badDay) {
+		n1, n2 := d.Node("n1"), d.Node("n2")
+		d.replaceThird("n4")
+		d.wantFinding(n1, "unknown_address", "set join")
+		for _, n := range []*clustertest.Node{n1, n2} {
+			joinThrough(n, "n1:9101", "n2:9101", "n4:9101")
+			n.Restart()
+			waitReady(d.t, d.Cluster, n)
+		}
+		time.Sleep(noticed)
+		if findings := n1.Process().Overview(d.t.Context()).Findings; len(findings) > 0 {
+			d.t.Errorf("with the right addresses, the findings are %+v", findings)
+		}
+	}, "initial-cluster")
+}
+
+// In step 3, the settings of n2 still name a removed machine, on which a copy runs with the listed ID.
+func TestEmptyNodeJoinsTheReplacementAndNoCopy(t *testing.T) {
+	onBadDays(t, func(d badDay) {
+		n1, n2, staging := d.Node("n1"), d.Node("n2"), d.Node("n3")
+		backup := d.backup(n1)
+		staging.SetAside()
+		d.WaitFor("the removal", func() bool { return n1.RemoveMember("n3").OK() })
+		staging.RestoreCopy(backup)
+		alone(staging)
+		staging.Start()
+		d.wantWhole(7, staging)
+		mustIncrease(d.t, staging, 100)
+
+		n1.SetAside()
+		n2.SetAside()
+		n1.Restore(backup)
+		n1.Start()
+		n2.Start()
+		d.wantWhole(7, n1, n2)
+		d.wantWhole(107, staging)
+	}, "initial-cluster", "join")
 }

@@ -129,82 +129,35 @@ func TestRestoreKeepsTheSettings(t *testing.T) {
 	})
 }
 
-func TestRestoredNodeWaitsForTheOldCluster(t *testing.T) {
+// The operator has forgotten step 1 on a majority, and then follows the message.
+func TestRestoredNodeDoesNotServeBesideTheOldCluster(t *testing.T) {
 	onBadDays(t, func(d badDay) {
 		nodes := d.shuffled(d.Nodes()...)
 		restored, old := nodes[0], nodes[1:]
 		restored.Recover()
 		d.Delay(restored, old[0], 100*time.Millisecond) // the first write arrives before the first answer
 		d.Delay(restored, old[1], 100*time.Millisecond)
-		for range 2 { // a restart does not end the wait
-			restored.Restart()
-			d.wantNoWrite(restored, "stop the old nodes")
-			d.wantReason(restored, old[0].ID+" at "+old[0].ID+":9101", old[1].ID+" at "+old[1].ID+":9101")
-		}
+		restored.Start()
+		d.wantNoWrite(restored, "was restored or recovered")
+		d.wantNoData(restored, refused)
+		d.wantReason(restored, "--replace="+old[0].Status().ClusterID[:8])
 		mustIncrease(d.t, old[0], 100)
-		d.wantNoData(restored, "stop the old nodes")
 		d.wantNoClients(restored, old[0])
 		if err := restored.Process().Cluster().DeclareRanking(d.t.Context(), counter.Ranking{Name: "top", Key: key}); !errors.Is(err, counter.NoLeader) {
 			d.t.Errorf("declaring a ranking: %v", err)
 		}
 
-		// Neither a network that comes up late nor the end of one old node is enough.
-		d.Isolate(restored)
-		restored.Restart()
-		time.Sleep(2 * time.Second)
-		d.Heal()
+		// A second member would let the restored node accept writes, so the empty nodes cannot join it yet.
 		old[0].SetAside()
-		old[0].Start()
-		time.Sleep(noticed)
-		d.wantNoWrite(restored, "stop the old nodes ("+old[1].ID+" at ")
-
 		old[1].SetAside()
+		d.start(old...)
 		time.Sleep(noticed)
-		d.wantNoWrite(restored, "and start them again")
-		old[1].Start()
-		waitReady(d.t, d.Cluster, restored)
-		mustIncrease(d.t, restored, 1)
-		d.wantWhole(8, nodes...)
-	})
-}
+		d.wantNoWrite(restored, refused)
 
-// A second member would let the restored node accept writes, so an empty node does not join it too early.
-func TestEmptyNodeDoesNotEndTheWaitForTheOldCluster(t *testing.T) {
-	need.Slow(t)
-	onBadDays(t, func(d badDay) {
-		nodes := d.shuffled(d.Nodes()...)
-		nodes[0].Recover()
-		nodes[1].SetAside()
-		d.start(nodes[:2]...)
-		time.Sleep(noticed)
-		d.wantNoWrite(nodes[0], "stop the old nodes ("+nodes[2].ID+" at ")
-		nodes[2].SetAside()
-		nodes[2].Start()
+		restored.Recover()
+		restored.Start()
 		d.wantWhole(7, nodes...)
-	}, "initial-cluster", "peers")
-}
-
-// One old node can be a quorum: here it is a node that was restored earlier.
-func TestJoinDoesNotEndTheWaitBesideOneOldNode(t *testing.T) {
-	need.Slow(t)
-	onBadDays(t, func(d badDay) {
-		n1, n2, n3 := d.Node("n1"), d.Node("n2"), d.Node("n3")
-		n1.Crash()
-		n3.SetAside()
-		n2.Recover()
-		n2.Start()
-		d.wantWhole(7, n2)
-		n1.Recover()
-		joinThrough(n3, "n1:9101")
-		d.start(n1, n3)
-		time.Sleep(noticed)
-		d.wantNoWrite(n1, "stop the old nodes (n2 at ")
-		mustIncrease(d.t, n2, 1)
-
-		n2.SetAside()
-		n2.Start()
-		d.wantWhole(7, n1, n2, n3)
-	}, "initial-cluster", "join")
+	})
 }
 
 func TestOldNodeNeverVotesInTheNewCluster(t *testing.T) {

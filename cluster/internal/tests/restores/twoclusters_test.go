@@ -2,19 +2,25 @@ package restores_test
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"tally/counter"
-	"tally/internal/monitoring/health"
 	"tally/internal/system/certs"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/need"
 	"tally/server"
 )
 
-const replaced = "has replaced its cluster"
+// What a node says if its cluster was replaced, if it has found another cluster at its first start, and if it exits
+// because its settings name another cluster.
+const (
+	replaced  = "has replaced its cluster"
+	refused   = "will not serve"
+	misplaced = "which one has the real data"
+)
 
 // wantNoData checks that the node is not ready, and refuses every kind of request with this text.
 func (d badDay) wantNoData(n *clustertest.Node, text string) {
@@ -50,23 +56,25 @@ func (d badDay) wantNoNewClients(n *clustertest.Node) {
 	}
 }
 
-// wantNoClients checks that nothing draws the clients of the old node's cluster to the waiting node.
-func (d badDay) wantNoClients(waiting, old *clustertest.Node) {
+// wantNoClients checks that nothing draws the clients of the old node's cluster to the refused node.
+func (d badDay) wantNoClients(n, old *clustertest.Node) {
 	d.t.Helper()
-	reply := waiting.DoWith(map[string]string{"X-Tally-Cluster": old.Status().ClusterID}, http.MethodGet, "/v1/groups/"+group+"/counters", "")
+	reply := n.DoWith(map[string]string{"X-Tally-Cluster": old.Status().ClusterID}, http.MethodGet, "/v1/groups/"+group+"/counters", "")
 	if header := reply.Header.Get("X-Tally-Cluster"); reply.Code != counter.NoLeader || header != "" {
 		d.t.Errorf("a client of the old cluster receives %v from cluster %q", reply, header)
 	}
-	d.wantNoNewClients(waiting)
-	d.wantFinding(waiting, "restore_waiting", "stop the old nodes")
+	d.wantNoNewClients(n)
+	d.wantFinding(n, "restore_refused", "stop the old nodes")
 }
 
+// wantFinding waits until "tally check" has a finding with this code for the node, and this text in its advice.
 func (d badDay) wantFinding(n *clustertest.Node, code, next string) {
 	d.t.Helper()
-	findings := health.Judge(health.Facts{Cluster: n.Status()}, health.DefaultLimits())
-	if len(findings) != 1 || findings[0].Code != code || findings[0].Severity != counter.SeverityCritical || !strings.Contains(findings[0].Next, next) {
-		d.t.Errorf("the findings of %s are %+v, want %s", n.ID, findings, code)
-	}
+	d.WaitFor(n.ID+" to report "+code, func() bool {
+		return slices.ContainsFunc(n.Process().Overview(d.t.Context()).Findings, func(f counter.Finding) bool {
+			return f.Code == code && strings.Contains(f.Next, next)
+		})
+	})
 }
 
 // wantUndisturbed checks that the nodes stay ready, and accept writes, for longer than any node needs to
@@ -110,7 +118,7 @@ func (d badDay) restoreOnTestMachine(machine, original *clustertest.Node) {
 	machine.CopyOf(original)
 	alone(machine)
 	machine.Start() // Recover takes the node ID from the process, which must not meet the original
-	machine.Recover()
+	machine.RecoverCopy()
 	d.Heal()
 	machine.Start()
 	d.wantWhole(7, machine)
@@ -131,7 +139,7 @@ func TestOldMajorityThatReturnsServesNothing(t *testing.T) {
 		for _, n := range old {
 			d.wantNoData(n, replaced)
 		}
-		for _, advice := range []string{"to keep the old cluster", "revisions go back", "are lost"} {
+		for _, advice := range []string{"to keep the old cluster", "--replace=" + restored.Status().ClusterID[:8], "are lost"} {
 			d.wantFinding(old[0], "cluster_replaced", advice)
 		}
 		for _, n := range []*clustertest.Node{old[1], restored} { // the clients of both clusters learn the reason
@@ -143,7 +151,10 @@ func TestOldMajorityThatReturnsServesNothing(t *testing.T) {
 
 		// A restart of the new cluster is no chance for the old one.
 		restored.Crash()
-		d.pause(5 * time.Second)
+		for _, n := range old {
+			n.Restart()
+		}
+		d.pause(time.Minute)
 		d.wantNoWrite(old[1], replaced)
 		restored.Start()
 		d.wantWhole(7, restored)
@@ -190,37 +201,23 @@ func TestOldClusterStopsWhenThePartitionHeals(t *testing.T) {
 	})
 }
 
-func TestOldClusterServesAgainWhenTheNewOneStops(t *testing.T) {
+func TestRecoveryUndoesAMistakenReplacement(t *testing.T) {
 	need.Slow(t)
 	onBadDays(t, func(d badDay) {
 		nodes := d.shuffled(d.Nodes()...)
 		d.recoverAlone(nodes...)
 		mustIncrease(d.t, nodes[0], 100)
+		mistake := nodes[0].Status().ClusterID
 		d.start(nodes[1:]...)
 		d.wantReason(nodes[1], replaced)
-		nodes[0].Crash()
-		for _, n := range nodes[1:] {
-			waitReady(d.t, d.Cluster, n)
-			if read, watch := n.Read(group), n.Do(http.MethodGet, "/v1/watch?prefix=&wait=0s", ""); read.Counters[key] != 7 || !watch.OK() {
-				d.t.Errorf("%s reads %v, and watches %v", n.ID, read, watch)
-			}
-		}
-		d.wantUndisturbed(nodes[1:]...)
-	})
-}
 
-func TestOldClusterServesBesideANodeThatWaits(t *testing.T) {
-	need.Slow(t)
-	onBadDays(t, func(d badDay) {
-		nodes := d.shuffled(d.Nodes()...)
-		nodes[0].Recover()
-		if d.random.IntN(2) == 0 {
-			nodes[1].Restart()
-		}
+		nodes[0].Crash()
+		nodes[2].SetAside()
+		nodes[1].Recover(mistake)
+		d.start(nodes[1:]...)
+		d.wantWhole(7, nodes[1:]...)
 		nodes[0].Start()
-		d.WaitLeader(nodes[1:]...)
-		d.wantUndisturbed(nodes[1:]...)
-		d.wantNoData(nodes[0], "stop the old nodes")
+		d.wantNoData(nodes[0], replaced)
 	})
 }
 
@@ -239,14 +236,13 @@ func TestOldNodesThatCallCountAsRunning(t *testing.T) {
 				settings(restored)
 				d.pause(time.Minute)
 				restored.Start()
-				d.wantNoWrite(restored, "stop the old nodes")
+				d.wantNoWrite(restored, refused)
 				d.wantUndisturbed(old...)
-				d.wantReason(restored, old[0].ID+" at ", old[1].ID+" at ")
 
 				old[0].Crash()
 				old[1].Crash()
 				time.Sleep(noticed)
-				d.wantNoWrite(restored, "repeat the restore or recovery")
+				d.wantNoWrite(restored, "tally recover --replace=")
 				restored.Recover()
 				restored.Start()
 				d.wantWhole(7, restored)
@@ -321,41 +317,33 @@ func TestGoingBackStopsTheClusterThatItReplaces(t *testing.T) {
 	}
 }
 
-// A forgotten node of the restored cluster has no quorum, so the old data may serve as it is.
-func TestRestoredMinorityStopsNothing(t *testing.T) {
+func TestSecondSurvivorDoesNotServe(t *testing.T) {
 	need.Slow(t)
 	onBadDays(t, func(d badDay) {
 		nodes := d.shuffled(d.Nodes()...)
-		first, second := nodes[1].SetAside(), nodes[2].SetAside()
-		d.recoverAlone(nodes[0])
-		d.start(nodes[1:]...)
-		d.wantWhole(7, nodes...)
-		nodes[1].PutBack(first)
-		nodes[2].PutBack(second)
-		d.WaitFor("the leader to step down", func() bool { return nodes[0].LeaderID() == "" })
-		d.start(nodes[1:]...)
-		d.WaitLeader(nodes[1:]...)
-		d.wantUndisturbed(nodes[1:]...)
-	}, "initial-cluster")
+		d.recoverAlone(nodes...)
+		nodes[1].Recover()
+		nodes[1].Start()
+		d.wantNoData(nodes[1], refused)
+		mustIncrease(d.t, nodes[0], 1)
+		nodes[1].SetAside()
+		nodes[1].Start()
+		d.wantWhole(8, nodes[:2]...)
+	})
 }
 
-func TestOfTwoRestoredNodesTheLaterOneServes(t *testing.T) {
+// Each has acknowledged writes that the other lacks, so only the operator can choose.
+func TestTwoReplacementsThatHaveServedApartAreReported(t *testing.T) {
 	need.Slow(t)
 	onBadDays(t, func(d badDay) {
 		nodes := d.shuffled(d.Nodes()...)
 		d.recoverAlone(nodes...)
 		d.recoverAlone(nodes[1], nodes[0])
 		nodes[0].Start()
-		d.wantNoWrite(nodes[0], replaced)
-		time.Sleep(noticed)
-		d.wantNoData(nodes[0], replaced)
-		nodes[1].Restart() // it checks its settings again, and finds the other cluster
-		d.wantWhole(7, nodes[1])
-		d.wantUndisturbed(nodes[1])
-		mustIncrease(d.t, nodes[1], 1)
-		nodes[0].SetAside()
-		nodes[0].Start()
-		d.wantWhole(8, nodes[:2]...)
+		for _, n := range nodes[:2] {
+			d.wantFinding(n, "different_clusters", "which cluster has your data")
+			mustIncrease(d.t, n, 1)
+		}
 	})
 }
 
@@ -387,62 +375,6 @@ func TestNodeThatFailsTheTLSCheckStopsNothing(t *testing.T) {
 	}, "initial-cluster")
 }
 
-// The operator forgets to empty a test machine before it is to become a member.
-func TestRestoredNodeIsNotReadyInTheWrongCluster(t *testing.T) {
-	need.Slow(t)
-	for reason, settings := range map[string]func(*server.Config){
-		"cannot join":               func(config *server.Config) { config.Join = []string{"n1:9101", "n2:9101"} },
-		"another cluster than that": func(config *server.Config) { config.Peers = []string{"n1:9101", "n2:9101", "n4:9101"} },
-	} {
-		t.Run(reason, func(t *testing.T) {
-			onBadDays(t, func(d badDay) {
-				production, n4 := d.Nodes(), d.Add("n4")
-				d.Isolate(n4)
-				d.restoreOnTestMachine(n4, d.Node("n3"))
-				n4.Configure(settings)
-				n4.Restart()
-				d.wantUndisturbed(production...)
-				d.wantReason(n4, reason)
-			}, "initial-cluster")
-		})
-	}
-}
-
-// Nodes that start call every address in their settings, also if it is not a member's.
-func TestCallsDoNotMakeARestoredNodeReadyInTheWrongCluster(t *testing.T) {
-	need.Slow(t)
-	onBadDays(t, func(d badDay) {
-		machine := d.Node("n3")
-		production := []*clustertest.Node{d.Node("n1"), d.Node("n2"), d.replaceThird("n4")}
-		d.Isolate(machine)
-		d.restoreOnTestMachine(machine, production[2])
-		joinThrough(machine, "n1:9101", "n2:9101")
-		machine.Restart()
-		for _, n := range production {
-			n.Restart()
-			time.Sleep(noticed)
-		}
-		d.wantUndisturbed(production...)
-		d.wantReason(machine, "cannot join")
-	}, "initial-cluster", "join")
-}
-
-func TestScalingUpDoesNotMakeARestoredNodeReadyInTheWrongCluster(t *testing.T) {
-	need.Slow(t)
-	onBadDays(t, func(d badDay) {
-		production, machine := d.Nodes(), d.Add("n4")
-		d.Isolate(machine)
-		d.restoreOnTestMachine(machine, d.Node("n3"))
-		for _, n := range append([]*clustertest.Node{machine}, production...) {
-			n.Configure(func(config *server.Config) { config.Peers = []string{"n1:9101", "n2:9101", "n3:9101", "n4:9101"} })
-			n.Restart()
-			time.Sleep(noticed)
-		}
-		d.wantUndisturbed(production...)
-		d.wantReason(machine, "another cluster than that")
-	}, "peers")
-}
-
 // The test machine has the newer log, and an address at which production looks for a successor.
 func TestTestMachineThatIsToJoinStopsNothing(t *testing.T) {
 	need.Slow(t)
@@ -458,14 +390,16 @@ func TestTestMachineThatIsToJoinStopsNothing(t *testing.T) {
 				production, machine := shrink(d), d.Node("n3")
 				d.Isolate(machine)
 				alone(machine)
-				d.recoverAlone(machine)
+				machine.RecoverCopy()
+				machine.Start()
+				d.wantWhole(7, machine)
 				machine.Crash()
 				d.Heal()
 				d.WaitLeader(production...)
 				joinThrough(machine, "n1:9101", "n2:9101")
 				machine.Start()
 				d.wantUndisturbed(production...)
-				d.wantReason(machine, "cannot join")
+				wantRefusal(d.t, machine, misplaced)
 			}, "initial-cluster")
 		})
 	}

@@ -108,7 +108,7 @@ func beginCluster(store *storage.Store, state *snapshot) (fsm.Contents, error) {
 	machine, memory := fsm.NewMachine(fsm.Config{}), raft.NewInmemSnapshotStore()
 	raise := fsm.Command{Type: fsm.TypeLevel, Level: newLevel}
 	machine.Apply(&raft.Log{Index: 1, Term: 1, Type: raft.LogCommand, Data: raise.Append(nil)})
-	if err := cluster.BeginCluster(&storage.Store{Identity: store.Identity, Stable: store.Stable, Snapshots: memory}, machine, nil); err != nil {
+	if err := cluster.BeginCluster(&storage.Store{Identity: store.Identity, Stable: store.Stable, Snapshots: memory}, machine, cluster.Beginning{}); err != nil {
 		return fsm.Contents{}, err
 	}
 	list, err := memory.List()

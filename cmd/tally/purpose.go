@@ -1,0 +1,97 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"tally/server"
+)
+
+const purposeHelp = `You must say what the new cluster is for. With --replace, it takes the place of the old cluster: old nodes that
+meet it never serve again, and clients follow it. With --copy, it runs beside the old cluster, for example for a test, and stops none.`
+
+// noClusterID is the value of a --replace without IDs.
+const noClusterID = "this"
+
+var clusterIDPattern = regexp.MustCompile(`^[0-9a-f]{8,}$`)
+
+// purposeFlags are the flags with which restore and recover learn what the new cluster is for.
+type purposeFlags struct {
+	replace []string
+	copy    bool
+}
+
+func addPurposeFlags(c *cobra.Command) *purposeFlags {
+	f := &purposeFlags{}
+	c.Flags().StringSliceVar(&f.replace, "replace", nil, "take the place of this node's cluster, or with --replace=ID,... of the clusters with these `IDs`")
+	c.Flags().Lookup("replace").NoOptDefVal = noClusterID
+	c.Flags().BoolVar(&f.copy, "copy", false, "run beside the old cluster, for a test or for staging")
+	return f
+}
+
+func (f *purposeFlags) read(config server.Config) (server.Purpose, error) {
+	purpose := server.Purpose{
+		Replace:     len(f.replace) > 0,
+		Copy:        f.copy,
+		IDs:         slices.DeleteFunc(slices.Clone(f.replace), func(id string) bool { return id == noClusterID }),
+		NamesOthers: len(config.Join) > 0 || len(config.InitialCluster) > 1 || len(config.Peers) > 1,
+	}
+	for _, id := range purpose.IDs {
+		if !clusterIDPattern.MatchString(id) {
+			return purpose, usagef("--replace: %q is not a cluster ID; give the ID, or its first 8 characters", id)
+		}
+	}
+	return purpose, nil
+}
+
+// explainPurpose turns a *server.PurposeError into an error with the command lines among which the user must
+// choose. It returns nil for other errors.
+func explainPurpose(c *cobra.Command, args []string, err error) error {
+	doubt, ok := errors.AsType[*server.PurposeError](err)
+	if !ok {
+		return nil
+	}
+	command := c.CommandPath()
+	for _, arg := range args {
+		if arg != "-" {
+			arg = shellWord(arg)
+		}
+		command += " " + arg
+	}
+	c.LocalFlags().VisitAll(func(flag *pflag.Flag) {
+		switch {
+		case !flag.Changed || flag.Name == "replace" || flag.Name == "copy":
+		case flag.Value.String() == flag.NoOptDefVal:
+			command += " --" + flag.Name
+		default:
+			command += " --" + flag.Name + "=" + shellWord(flag.Value.String())
+		}
+	})
+	var text strings.Builder
+	for _, ids := range doubt.Choices {
+		fmt.Fprintf(&text, "To take the place of cluster %s, whose nodes then never serve again:\n  %s --replace=%s\n",
+			strings.Join(ids, " and "), command, strings.Join(ids, ","))
+	}
+	return usagef("%s Nothing was changed.\n%sTo make a copy, which stops no cluster:\n  %s --copy", doubt.Problem, text.String(), command)
+}
+
+func replacesRow(ids []string) []string {
+	return []string{"replaces", cmp.Or(strings.Join(ids, ", "), "no cluster")}
+}
+
+// stepsAfter says how to proceed with a new cluster that replaces these clusters.
+func stepsAfter(replaces []string) string {
+	if len(replaces) > 0 {
+		return nextSteps
+	}
+	return `The result is a copy: a new cluster that has only this node, and that stops no other cluster.
+If the original still runs, the settings of the copy must have neither its addresses nor its --backup-to.
+To listen on an address other than loopback, a node needs TLS and tokens, or --insecure.`
+}
