@@ -196,8 +196,8 @@ func TestOnlyUsageIsBilled(t *testing.T) {
 	run("increase usage:ann tokens=4000 --hold failed --ttl 1h")
 	run("increase usage:ann tokens=0 --ttl 1s")
 	await.True(t, "the quota to expire", func() bool {
-		used, err := tally.Counter(prefix+"ann", "tokens").Get(t.Context())
-		return err == nil && used == 0
+		_, err := tally.Counter(prefix+"ann", "tokens").Get(t.Context())
+		return errors.Is(err, counter.CounterNotFound)
 	})
 	run("increase usage:ann tokens=3000 --hold call --ttl 1h")
 	run("confirm usage:ann call tokens=2500")
