@@ -5,6 +5,7 @@ declare const TIM: sdk.SDK & { readonly TIM: sdk.SDK; readonly TencentCloudChat:
 declare namespace TIM {
   export type Int64 = sdk.Int64
   export type TokenFunction = sdk.TokenFunction
+  export type GuestStorage = sdk.GuestStorage
   export type ConnectOptions = sdk.ConnectOptions
   export type FetchInit = sdk.FetchInit
   export type FetchResponse = sdk.FetchResponse
@@ -54,6 +55,10 @@ declare namespace TIM {
   export type GroupChange = sdk.GroupChange
   export type ChangesOptions = sdk.ChangesOptions
   export type LoggedChange = sdk.LoggedChange
+  export type TimelineOptions = sdk.TimelineOptions
+  export type Timeline = sdk.Timeline
+  export type CounterTimeline = sdk.CounterTimeline
+  export type TimelinePoint = sdk.TimelinePoint
   export type GroupState = sdk.GroupState
   export type ChangePage = sdk.ChangePage
   export type RecordedID = sdk.RecordedID
