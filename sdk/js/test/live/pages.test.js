@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { chanceOf, seedsOf } from '../fakenode.js'
-import { launch, missingForBrowser } from './browsers.js'
+import { inFirefox, launch, missingForBrowser } from './browsers.js'
 import { skipFor } from './cluster.js'
 import { Tab, eventually, startNetwork, startSite } from './site.js'
 
@@ -47,7 +47,7 @@ describe('pages', skipFor(missingForBrowser()), () => {
       await site.service.increase(`post:${watch}7-0`, 'likes')
       await tab.navigate('history.back()')
       await tab.until('shown()[0] === "2 1"')
-      assert.equal(await tab.run('localStorage.restored'), 'true')
+      if (!inFirefox) assert.equal(await tab.run('localStorage.restored'), 'true') // Firefox loads this page again
     })
   }
 

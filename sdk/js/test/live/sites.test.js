@@ -105,8 +105,10 @@ describe('the elements', skipFor(missingForBrowser()), () => {
     const context = await browser.newContext()
     t.after(() => context.close())
     const page = await newPage(context)
-    page.on('pageerror', (error) => assert.fail(error))
-    await page.goto((await serve(t, { '/': body })).url)
+    const { url, report } = await serve(t, { '/': body })
+    // The page reports its own exceptions, because Firefox's pageerror also has failed connections.
+    void report.then(([error]) => assert.fail(error))
+    await page.goto(url)
     return page
   }
 
