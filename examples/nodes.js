@@ -56,14 +56,15 @@ export async function startNodes({ rules, guests }) {
   /**
    * Kills the leader at each empty line of input, or starts it again.
    *
-   * @param {Map<string, () => Promise<string>>} [commands] for other lines; each returns what to print
+   * @param {Map<string, (rest: string) => Promise<string>>} [commands] by the first word of other lines; each returns what to print
    */
   async function killLeaderAtEnter(commands = new Map()) {
     let killed = ''
     for await (const line of readline.createInterface({ input: process.stdin })) {
       try {
-        if (line.trim() !== '') {
-          console.log(await commands.get(line.trim())?.() ?? `Type ${[...commands.keys(), 'nothing'].join(' or ')} before Enter.`)
+        const [word, ...rest] = line.trim().split(' ')
+        if (word !== '') {
+          console.log(await commands.get(word)?.(rest.join(' ')) ?? `Type ${[...commands.keys(), 'nothing'].join(' or ')} before Enter.`)
           continue
         }
         if (killed) await cluster('start', killed)

@@ -1,7 +1,7 @@
 // A simulated audience, so that the page has something to show.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ANSWERS, GIFTS, STREAMS, minuteOf } from './page/catalog.js'
+import { ANSWERS, GIFTS, MINUTE_MS, STREAMS, chartOf } from './page/catalog.js'
 
 /** @typedef {import('../../sdk/js/types/index.d.ts').Operation} Operation */
 
@@ -32,18 +32,16 @@ function act(group, size, seconds, ago) {
     ...about(ago < STAY_SECONDS ? (size * seconds) / STAY_SECONDS : 0, () => [
       { op: 'contribute', group, key: 'viewers', user: guest(), ttl: `${STAY_SECONDS - ago}s` },
     ]),
-    ...about((size * seconds * mood) / 2000, () => /** @type {Operation[]} */ ([
-      { op: 'contribute', group, key: 'likes', user: guest() },
-      // The backend counts only the likes that come while it runs.
-      { op: 'increase', group: minuteOf(group, time), key: 'likes', ttlIfNone: `${3600 - ago}s` },
-    ]).slice(0, ago > 0 ? 2 : 1)),
+    ...about((size * seconds * mood) / 2000, () => [{ op: 'contribute', group, key: 'likes', user: guest() }]),
+    ...about(ago < STAY_SECONDS ? (size * seconds * mood) / 200 : 0, () => [{ op: 'increaseContribution', group, key: 'hearts', user: pick(GIVERS), value: pick([1, 2, 5, 9]) }]),
     ...about((size * seconds) / 6000, () => [{ op: 'contribute', group, key: pick([...ANSWERS.keys()]), user: guest() }]),
     ...about((size * seconds) / 80_000, () => [{ op: 'increaseContribution', group, key: 'gifts', user: pick(GIVERS), value: pick([...GIFTS.values()]) }]),
   ]
 }
 
 /**
- * Makes up the last hour, and then continues in each stream while it is open.
+ * Makes up the last hour, which the report counts in its first minute, and then
+ * continues in each stream while it is open.
  *
  * @param {import('../../sdk/js/types/index.d.ts').Chat} tally with the token of a service
  */
@@ -55,6 +53,10 @@ export async function simulate(tally) {
       if (error.reason !== 'condition_failed') console.warn(`the audience: ${error.message}`)
     })
     const past = Array.from({ length: 3540 }, (_, ago) => act(group, size, 1, ago + 1)).reverse().flat()
+    for (let ago = 1; ago < 60; ago++) {
+      const value = Math.round(size * (0.9 - ago / 80 + 0.08 * Math.sin(ago / 3)))
+      past.push({ op: 'set', group: chartOf(group, Date.now() - ago * MINUTE_MS), key: 'viewers', value, ttl: `${61 - ago}m` })
+    }
     while (past.length > 0) await send(past.splice(0, BATCH_MAX - 1))
     void (async () => {
       for (;;) {

@@ -1,10 +1,10 @@
-// The whole backend: it opens and ends streams, signs users in, books gifts, and keeps the chart.
+// The backend opens and ends streams, signs users in, books gifts, and removes hearts.
 // For everything else the page calls Tally.
 
 import { timingSafeEqual } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { sign, signature } from '../token.js'
-import { ANSWERS, GIFTS, STREAMS, minuteOf, walletOf } from './page/catalog.js'
+import { ANSWERS, GIFTS, STREAMS, walletOf } from './page/catalog.js'
 
 const WELCOME_COINS = 300
 const WELCOME_TIMEOUT_MS = 300_000
@@ -19,7 +19,7 @@ const SIGN_IN_WAIT_MS = 1000
  * @param {string} ttl
  */
 export function openStream(tally, stream, ttl) {
-  const keys = ['viewers', 'likes', 'gifts', ...ANSWERS.keys(), ...GIFTS.keys()]
+  const keys = ['viewers', 'likes', 'hearts', 'gifts', ...ANSWERS.keys(), ...GIFTS.keys()]
   return tally.batch([
     { op: 'set', group: stream, key: 'open', value: 1, ttl },
     ...keys.map((key) => /** @type {const} */ ({ op: 'increase', group: stream, key, value: 0, ttl })),
@@ -27,7 +27,7 @@ export function openStream(tally, stream, ttl) {
 }
 
 /**
- * Ends a stream. The rules then refuse likes and votes, and all results stay readable.
+ * Ends a stream. The rules then refuse likes, hearts and votes, and all results stay readable.
  *
  * @param {import('../../sdk/js/types/index.d.ts').Chat} tally with the token of a service
  * @param {string} stream
@@ -37,24 +37,14 @@ export function endStream(tally, stream) {
 }
 
 /**
- * Adds the likes that each stream gains or loses to the group of the minute, which lasts an hour.
+ * Removes a user's hearts from all streams, including ended ones. Their paid gifts stay.
  *
  * @param {import('../../sdk/js/types/index.d.ts').Chat} tally with the token of a service
- * @returns {Promise<void>} resolved when it counts
+ * @param {string} user
+ * @returns {Promise<number>} the number of streams that had some
  */
-export function keepChart(tally) {
-  const streams = [...STREAMS.keys()]
-  /** @type {number[]} */
-  const known = []
-  return new Promise((resolve, failed) => tally.live(streams.map((group) => ({ group, keys: ['likes'] })), (results, changed) => {
-    for (const i of changed) {
-      const likes = Number(results[i].counters?.likes ?? known[i] ?? 0)
-      const value = likes - (known[i] ?? likes)
-      known[i] = likes
-      if (value !== 0) tally.increase(minuteOf(streams[i], Date.now()), 'likes', { value, ttlIfNone: '1h' }).catch((error) => console.warn(`the chart: ${error.message}`))
-    }
-    resolve()
-  }, { failed }))
+export function removeHearts(tally, user) {
+  return tally.withdrawAll(user, { key: 'hearts' })
 }
 
 /**

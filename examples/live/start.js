@@ -7,8 +7,10 @@ import { startNodes } from '../nodes.js'
 import { site } from '../site.js'
 import { sign } from '../token.js'
 import { simulate } from './audience.js'
-import { backend, endStream, keepChart, openStream } from './backend.js'
+import { backend, endStream, openStream, removeHearts } from './backend.js'
+import { keepChart } from './chart.js'
 import { STREAMS } from './page/catalog.js'
+import { reportOf } from './report.js'
 
 const { values: options } = parseArgs({ options: { port: { type: 'string', default: '8100' }, ttl: { type: 'string', default: '24h' }, alone: { type: 'boolean' }, help: { type: 'boolean' } } })
 if (options.help) {
@@ -22,10 +24,11 @@ const { endpoints, secret } = nodes
 const tally = connect(endpoints, { token: sign(secret, 'backend', 'service') })
 const openAll = () => Promise.all([...STREAMS.keys()].map((stream) => openStream(tally, stream, options.ttl)))
 const endAll = () => Promise.all([...STREAMS.keys()].map((stream) => endStream(tally, stream)))
+const opened = new Date(Date.now() - 1000) // the cluster's time can be a little behind
 await openAll()
 await tally.declareRanking('busiest', { prefix: 'live:', key: 'viewers' })
 if (!options.alone) await simulate(tally)
-await keepChart(tally)
+void keepChart(tally, opened, options.ttl)
 
 const server = site(new URL('page/', import.meta.url), { calls: backend(tally, secret, endpoints) }).listen(Number(options.port), '127.0.0.1')
 await once(server, 'listening')
@@ -35,9 +38,15 @@ ${nodes.adminToken}
 
 Open http://127.0.0.1:${/** @type {import('node:net').AddressInfo} */ (server.address()).port}/ in a few windows.
 Enter kills the leader, and Ctrl-C ends everything.
-Type end or open, and press Enter, to end or reopen the streams.`)
+Commands: "end" ends the streams and prints the hosts' reports, "open" reopens them,
+and "remove NAME" removes a user's hearts.`)
 
 await nodes.killLeaderAtEnter(new Map([
-  ['end', () => endAll().then(() => 'The streams have ended.')],
+  ['end', async () => {
+    await endAll()
+    const reports = await Promise.all([...STREAMS.keys()].map((stream) => reportOf(tally, stream, opened)))
+    return [...reports, 'The streams have ended.'].join('\n\n')
+  }],
+  ['remove', async (user) => (user ? `Streams that had hearts of ${user}: ${await removeHearts(tally, user)}` : 'Type a name after remove.')],
   ['open', () => openAll().then(() => 'The streams are open.')],
 ]))

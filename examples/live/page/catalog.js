@@ -18,10 +18,15 @@ export const GIFTS = new Map([['Star', 10], ['Gem', 50], ['Crown', 200]])
 /** @param {string} user */
 export const walletOf = (user) => `wallet:${user}`
 
+/** @param {string} stream */
+export const peakOf = (stream) => `peak:${stream}`
+
+export const MINUTE_MS = 60_000
+
 /**
- * Returns the group that counts the likes of a stream in one minute.
+ * Returns the group with the highest number of viewers that a stream had in one minute.
  *
  * @param {string} stream
  * @param {number} time in Unix milliseconds
  */
-export const minuteOf = (stream, time) => `minutes:${stream}:${new Date(time).toISOString().slice(0, 16)}`
+export const chartOf = (stream, time) => `chart:${stream}:${new Date(time).toISOString().slice(0, 16)}`

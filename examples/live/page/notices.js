@@ -3,7 +3,7 @@
 
 const BRIEF_MS = 10_000
 
-/** @typedef {'numbers' | 'like' | 'vote' | 'gift'} Subject */
+/** @typedef {'numbers' | 'like' | 'heart' | 'vote' | 'gift'} Subject */
 
 /** The only error whose text is written for visitors. That of others is for the developer. */
 export class InputError extends Error {}

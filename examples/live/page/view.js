@@ -45,8 +45,8 @@ $('#bars').append(...Array.from({ length: 60 }, () => document.createElement('i'
 
 let user = ''
 /** @type {number | undefined} */
-let likes
-/** @type {boolean | undefined} whether the stream takes likes, votes and gifts; undefined until its counters have arrived */
+let hearts
+/** @type {boolean | undefined} whether the stream takes likes, hearts, votes and gifts; undefined until its counters have arrived */
 let open
 /** @type {Map<string, ShownContribution>} by answer */
 const votes = new Map()
@@ -122,7 +122,15 @@ export function showExpired() {
 function enableButtons() {
   $('#like').toggleAttribute('disabled', !open || lastLike?.counter === undefined)
   for (const [key, button] of answers) button.toggleAttribute('disabled', !open || votes.get(key)?.counter === undefined)
-  for (const button of gifts.values()) button.toggleAttribute('disabled', !open)
+  for (const button of [$('#love'), ...gifts.values()]) button.toggleAttribute('disabled', !open)
+}
+
+function floatHeart() {
+  if ($('#floating-hearts').children.length >= HEARTS_MAX) return
+  const heart = make('floating')
+  heart.style.setProperty('--drift', `${Math.round(70 * Math.random() - 50)}px`)
+  $('#floating-hearts').append(heart)
+  setTimeout(() => heart.remove(), 3000)
 }
 
 /** @param {Record<string, number | bigint>} counters */
@@ -131,13 +139,9 @@ export function showCounters(counters) {
   $('main').classList.remove('expired')
   $('#viewers').textContent = format(counters.viewers)
   $('#coins').textContent = format(counters.gifts)
-  if (likes !== undefined && counters.likes > likes && $('#hearts').children.length < HEARTS_MAX) {
-    const heart = make('floating')
-    heart.style.setProperty('--drift', `${Math.round(70 * Math.random() - 50)}px`)
-    $('#hearts').append(heart)
-    setTimeout(() => heart.remove(), 3000)
-  }
-  likes = Number(counters.likes)
+  $('#hearts').textContent = format(counters.hearts)
+  if (hearts !== undefined && counters.hearts > hearts) floatHeart()
+  hearts = Number(counters.hearts)
 
   const total = [...ANSWERS.keys()].reduce((sum, key) => sum + Number(counters[key] ?? 0), 0)
   $('#votes').textContent = `${format(total)} ${total === 1 ? 'vote' : 'votes'}`
@@ -230,15 +234,27 @@ export function showBusiest({ entries, sum }, current) {
   focused?.focus({ preventScroll: true }) // a row that moves loses the focus
 }
 
-/** @param {number[]} minutes likes gained in each, oldest first */
+/** @param {number} viewers */
+export function showPeak(viewers) {
+  $('#peak').textContent = `${format(viewers)} at the peak`
+}
+
+/** @param {number[]} minutes the most viewers in each, oldest first */
 export function showMinutes(minutes) {
   const top = 10 * Math.ceil(Math.max(1, ...minutes) / 10)
   $('#top').textContent = format(top)
-  $('#hour').textContent = `${format(minutes.reduce((a, b) => a + b))} in the last hour`
   $('#bars').querySelectorAll('i').forEach((bar, i) => {
-    bar.style.height = `${(100 * Math.max(0, minutes[i])) / top}%`
+    bar.style.height = `${(100 * minutes[i]) / top}%`
     bar.title = `${format(minutes[i])}, ${i === 59 ? 'this minute' : `${59 - i} min ago`}`
   })
+}
+
+/** @param {() => unknown} send runs for every tap */
+export function onHeart(send) {
+  $('#love').onclick = () => {
+    floatHeart()
+    send()
+  }
 }
 
 /** @param {() => unknown} toggle */

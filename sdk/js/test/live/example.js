@@ -21,8 +21,9 @@ export async function startExample(name, ...options) {
   process.once('exit', () => child.kill())
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, () => process.exit(1))
   const lines = readline.createInterface({ input: child.stdout })[Symbol.asyncIterator]()
-  const printed = async (/** @type {RegExp} */ pattern) => {
+  const printed = async (/** @type {RegExp} */ pattern, /** @type {string[]} */ seen = []) => {
     for (let line = await lines.next(); !line.done; line = await lines.next()) {
+      seen.push(line.value)
       const found = pattern.exec(line.value)
       if (found) return found[0]
     }
@@ -43,10 +44,17 @@ export async function startExample(name, ...options) {
       child.stdin.write('\n')
       return printed(/All nodes run/)
     },
-    /** @param {'end' | 'open'} command of the live example */
-    type(command) {
+    /**
+     * Returns the output of a command of the live example.
+     *
+     * @param {'end' | 'open' | `remove ${string}`} command
+     */
+    async type(command) {
       child.stdin.write(`${command}\n`)
-      return printed(/^The streams/)
+      /** @type {string[]} */
+      const output = []
+      await printed(/^(The s|S)treams /, output)
+      return output.join('\n')
     },
     /** Suspends the nodes, which must all be running, and returns the function that resumes them. */
     freeze() {

@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
-import { minuteOf } from '../../../../examples/live/page/catalog.js'
+import { highsOf } from '../../../../examples/live/chart.js'
+import { chartOf } from '../../../../examples/live/page/catalog.js'
 import { connect } from '../../src/index.js'
 import { until } from '../fakenode.js'
 import { launch, missingForBrowser } from './chromium.js'
@@ -35,7 +36,8 @@ function read() {
   return {
     viewers: texts('#viewers'),
     likes: texts('#likes'),
-    hour: texts('#hour'),
+    hearts: texts('#hearts'),
+    peak: texts('#peak'),
     poll: texts('#votes, #poll b'),
     givers: texts('#coins, #givers :is(small, span, b)'),
     busiest: texts('#streams li:nth-child(-n+2) :is(span, b)'),
@@ -75,6 +77,17 @@ async function shows(pages, wanted) {
   }
 }
 
+test('the chart has no value from inside a batch, and keeps the audience of quiet minutes', () => {
+  /** @type {(revision: number, time: string, value?: number) => any} */
+  const change = (revision, time, value) => ({ group: 'live:1', key: 'viewers', revision, time: new Date(`2030-01-01T${time}Z`), value })
+  const previous = new Map()
+  const highs = (/** @type {any[]} */ ...changes) => Object.fromEntries(highsOf(changes, previous))
+  assert.deepEqual(highs(change(1, '12:00:10', 9), change(1, '12:00:10', 5), change(2, '12:00:50', 4), { ...change(3, '12:00:55', 99), key: 'likes' }),
+    { 'chart:live:1:2030-01-01T12:00': 5, 'peak:live:1': 5 })
+  // The counter expires.
+  assert.deepEqual(highs(change(4, '12:02:00')), { 'chart:live:1:2030-01-01T12:01': 4, 'chart:live:1:2030-01-01T12:02': 4, 'peak:live:1': 0 })
+})
+
 test('the live stream counts each of three users once, while the leader is killed', skipFor(missingForBrowser()), async (t) => {
   const starting = startExample('live', '--alone')
   t.after(async () => assert.deepEqual(await (await starting).stop(), [0, null]))
@@ -89,11 +102,11 @@ test('the live stream counts each of three users once, while the leader is kille
   const pages = await Promise.all(names.map(async (name, i) => {
     const page = await browser.newPage({ reducedMotion: 'reduce', viewport: { width: i === 2 ? 360 : 1000, height: 800 } })
     page.on('pageerror', (error) => assert.fail(error))
-    page.on('request', (request) => request.postData()?.includes('minutes:') && reads[i].add(String(request.postData())))
+    page.on('request', (request) => request.postData()?.includes('chart:') && reads[i].add(String(request.postData())))
     page.on('websocket', (socket) => socket.on('framesent', ({ payload }) => {
       const { body, path = '' } = JSON.parse(String(payload))
       sentOnSocket.add(path)
-      if (JSON.stringify(body)?.includes('minutes:')) reads[i].add(JSON.stringify(body))
+      if (JSON.stringify(body)?.includes('chart:')) reads[i].add(JSON.stringify(body))
     }))
     await example.join(page, name)
     return page
@@ -109,15 +122,16 @@ test('the live stream counts each of three users once, while the leader is kille
   await Promise.all(pages.map(async (page) => {
     for (const name of ['Like', 'The lake', page === ann ? 'Gem' : 'Star']) await click(page, name)
   }))
-  await shows(pages, { likes: '3', hour: '3 in the last hour', poll: '3 votes 100% 0% 0%', pressed: 'The lake ♥' })
+  await shows(pages, { likes: '3', peak: '3 at the peak', poll: '3 votes 100% 0% 0%', pressed: 'The lake ♥' })
   assert.ok(reads.every(({ size }) => size === 1), 'all live numbers share one query')
 
   await example.killLeader()
+  for (const page of [ann, zoe]) await page.evaluate("for (let i = 0; i < 25; i++) document.querySelector('#love').click()")
   await Promise.all([click(ann, 'Like'), click(bob, 'The summit').then(() => click(bob, 'Crown')), click(zoe, 'Gem')])
   // The response to this gift is lost, so the page sends it again.
   await ann.route('**/gifts', (route) => route.fetch().then(() => route.abort()), { times: 1 })
   await click(ann, 'Star')
-  const numbers = { viewers: '3', likes: '2', hour: '2 in the last hour', poll: '3 votes 67% 33% 0%', givers: '330 1 Bob 210 2 <b>Zoë</b> 60 2 Ann 60', problem: '' }
+  const numbers = { viewers: '3', likes: '2', hearts: '50', poll: '3 votes 67% 33% 0%', givers: '330 1 Bob 210 2 <b>Zoë</b> 60 2 Ann 60', problem: '' }
   await shows([ann], { ...numbers, wallet: '240 coins left', pressed: 'The lake', rank: 'You are #2 of 3, with 60 coins' })
   await shows([bob], { ...numbers, pressed: 'The summit ♥', rank: 'You are #1 of 3, with 210 coins' })
   await shows([zoe], { ...numbers, pressed: 'The lake ♥', rank: 'You are #2 of 3, with 60 coins' })
@@ -135,7 +149,7 @@ test('the live stream counts each of three users once, while the leader is kille
   await zoe.getByRole('link', { name: 'Counting stars' }).click()
   await zoe.getByRole('heading', { name: 'Counting stars' }).waitFor()
 
-  // Half an hour later, the chart needs other groups, and has moved its likes to the left.
+  // Half an hour later, the chart needs other groups, and has moved its peak to the left.
   const known = reads[0].size
   // Playwright's clock would also set performance.now back, which delays the next live query.
   await ann.evaluate(() => {
@@ -143,8 +157,7 @@ test('the live stream counts each of three users once, while the leader is kille
     Date.now = () => now() + 1_800_000
   })
   await until(() => reads[0].size > known)
-  await ann.locator('#bars i:nth-child(-n+31):not([title^="0,"])').first().waitFor({ state: 'attached' })
-  await shows([ann], { hour: '2 in the last hour' })
+  await ann.locator('#bars i:nth-child(-n+31)[title^="3,"]').first().waitFor({ state: 'attached' })
 
   // While the nodes answer Zoë as without a quorum, her like shows, and so does the outage.
   await zoe.evaluate(refuseOnSocket, NO_LEADER)
@@ -161,8 +174,8 @@ test('the live stream counts each of three users once, while the leader is kille
   await zoe.unrouteAll()
   await zoe.evaluate(() => dispatchEvent(new Event('quorum')))
 
-  // Zoë leaves the first stream when the ttl of her presence is over.
   await shows(pages, { busiest: 'Sunset over the ridge 2 Counting stars 1' })
+  await shows([ann, bob], { viewers: '2', peak: '3 at the peak' })
   await shows([zoe], { viewers: '1', likes: '0', pressed: '', outage: '' })
   assert.deepEqual(duringOutage, await zoe.evaluate(placesOfButtons), 'the notice has moved or covered a button')
 
@@ -172,15 +185,18 @@ test('the live stream counts each of three users once, while the leader is kille
   const { iat, exp } = JSON.parse(Buffer.from(token.split('.')[1], 'base64url').toString())
   assert.equal(exp - iat, 86_400)
   const tally = connect(example.endpoints, { token })
-  t.after(() => tally.destroy())
+  const admin = connect(example.endpoints, { token: example.adminToken })
+  t.after(() => Promise.all([tally.destroy(), admin.destroy()]))
   await assert.rejects(tally.increase('live:sunset', 'likes'), { reason: 'forbidden' })
+  await assert.rejects(tally.increaseContribution('live:sunset', 'hearts', { value: 21 }), { reason: 'forbidden' })
+  await assert.rejects(tally.withdraw('live:sunset', 'hearts'), { reason: 'forbidden' })
   await assert.rejects(tally.contribute('live:sunset', 'gifts'), { reason: 'forbidden' })
   const { data: room } = await tally.getGroupCounters({ groupID: 'live:sunset' })
   assert.deepEqual(Object.keys(room.expires ?? {}).sort(), Object.keys(room.counters).sort())
-  const minutes = await tally.query(Array.from({ length: 60 }, (_, ago) => ({ group: minuteOf('live:sunset', Date.now() - ago * 60_000) })))
-  const counted = minutes.results.filter((/** @type {any} */ { counters }) => 'likes' in counters)
-  assert.ok(counted.length > 0 && counted.every((/** @type {any} */ { expires }) => expires.likes))
-  await assert.rejects(tally.contribute(counted[0].group, 'likes'), { reason: 'forbidden' })
+  const minutes = await tally.query(Array.from({ length: 60 }, (_, ago) => ({ group: chartOf('live:sunset', Date.now() - ago * 60_000) })))
+  const counted = minutes.results.filter((/** @type {any} */ { counters }) => 'viewers' in counters)
+  assert.ok(counted.length > 0 && counted.every((/** @type {any} */ { expires }) => expires.viewers))
+  await assert.rejects(tally.contribute(counted[0].group, 'viewers'), { reason: 'forbidden' })
   await assert.rejects(tally.withdraw('live:sunset', 'likes', { user: 'Bob' }), { reason: 'forbidden' })
   await assert.rejects(tally.increase('wallet:Ann', 'coins'), { reason: 'forbidden' })
   await assert.rejects(tally.get('wallet:Bob'), { reason: 'forbidden' })
@@ -190,6 +206,20 @@ test('the live stream counts each of three users once, while the leader is kille
   assert.equal((await fetch(`${example.url}backend.js`)).status, 404)
   for (const name of ['علی\u200cرضا', '👩\u200d🚀']) assert.equal((await post('sign-in', { name })).status, 200)
   assert.match(await (await post('sign-in', { name: 'A\u202enn' })).text(), /control characters/)
+
+  await t.test('a moderator removes the hearts of one user, whose gifts stay', async () => {
+    assert.match(await example.type('remove Ann'), /hearts of Ann: 1$/)
+    await shows([ann, bob], { hearts: '25', givers: numbers.givers, poll: numbers.poll })
+  })
+
+  await t.test('a viewer who closes the page leaves the count long before the ttl', async () => {
+    const { data } = await admin.getGroupCounters({ groupID: 'live:sunset' })
+    assert.equal(data.counters.viewers, 2)
+    await bob.close()
+    const { expires } = await admin.contribution('live:sunset', 'viewers', { user: 'Bob' })
+    await shows([ann], { viewers: '1', peak: '3 at the peak' })
+    assert.ok(expires === undefined || Date.now() < Date.parse(expires), 'the presence has only expired')
+  })
 
   await Promise.all(pages.map((page) => page.close()))
   const page = await browser.newPage({ reducedMotion: 'reduce' })
@@ -277,7 +307,7 @@ test('the live stream counts each of three users once, while the leader is kille
     assert.equal(await page.locator('main button:enabled, .live:visible').count(), 0)
 
     // These clicks are on their way when the stream ends.
-    for (const [name, url, what] of [['Like', '**/v1/batch*', 'like was not counted'], ['The forest', '**/v1/batch*', 'vote was not counted'], ['Star', '**/gifts', 'gift was not sent']]) {
+    for (const [name, url, what] of [['Like', '**/v1/batch*', 'like was not counted'], ['The forest', '**/v1/batch*', 'vote was not counted'], ['Heart', '**/v1/batch*', 'heart was not counted'], ['Star', '**/gifts', 'gift was not sent']]) {
       await example.type('open')
       await page.reload()
       await shows([page], { ...results, ended: '' })
@@ -288,7 +318,7 @@ test('the live stream counts each of three users once, while the leader is kille
   })
 
   await t.test('a click that is stored across a reload is explained if the stream ends meanwhile', async () => {
-    for (const [name, what] of [['Like', 'like'], ['The forest', 'vote']]) {
+    for (const [name, what] of [['Like', 'like was not'], ['The forest', 'vote was not'], ['Heart', 'last hearts may not have been']]) {
       await example.type('open')
       await shows([page], { ...results, ended: '' })
       await goOffline()
@@ -296,13 +326,18 @@ test('the live stream counts each of three users once, while the leader is kille
       await page.reload()
       await example.type('end')
       await page.unrouteAll()
-      await shows([page], { ...results, ended, problem: `The stream has ended, so your ${what} was not counted.` })
+      await shows([page], { ...results, ended, problem: `The stream has ended, so your ${what} counted.` })
     }
   })
 
+  await t.test("the host's report has the peak, and the hearts and gifts of each minute", async () => {
+    const [title, columns, ...rows] = (await example.type('end')).split('\n\n')[0].split('\n').map((line) => line.trim())
+    assert.deepEqual([title, columns.split(/ +/)], ['Sunset over the ridge: the peak audience was 3', ['minute', 'viewers', 'hearts', 'removed', 'coins']])
+    const column = (/** @type {number} */ i) => rows.map((row) => Number(row.split(/ +/)[i]))
+    assert.deepEqual([Math.max(...column(1)), ...[2, 3, 4].map((i) => column(i).reduce((a, b) => a + b))], [3, 50, 25, 330])
+  })
+
   await t.test('a stream whose counters have expired shows no numbers', async () => {
-    const admin = connect(example.endpoints, { token: example.adminToken })
-    t.after(() => admin.destroy())
     await admin.deleteGroupCounters({ groupID: 'live:fjord', keyList: Object.keys(await admin.get('live:fjord')) })
     for (const load of [() => {}, () => page.reload()]) {
       await load()

@@ -32,7 +32,7 @@ async function live() {
   const example = await startExample('live')
   const page = await browser.newPage({ viewport })
   await example.join(page, 'Ann')
-  for (const name of ['Crown', 'The summit', 'Like', 'Gem']) await page.getByRole('button', { name }).click()
+  for (const name of ['Crown', 'The summit', 'Like', 'Heart', 'Gem']) await page.getByRole('button', { name }).click()
   await page.getByText('with 250 coins').waitFor()
   await save(page, 'live')
   await Promise.all([page.close(), example.stop()])
