@@ -46,6 +46,7 @@ export function showLike(group, { counter, value, pending, error }) {
   find('.likes', button).textContent = counter === undefined ? '' : format(counter)
   button.disabled = counter === undefined
   button.ariaPressed = String(value > 0)
+  button.ariaBusy = pending ? 'true' : null
   if (pending) return void clicked.add(group)
   if (clicked.has(group)) showProblem(group, error ? 'Your click was not saved. Please try again later.' : '')
   clicked.delete(group)

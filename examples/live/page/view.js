@@ -50,8 +50,6 @@ let hearts
 let open
 /** @type {Map<string, ShownContribution>} by answer */
 const votes = new Map()
-/** @type {string | undefined} */
-let lastVote
 /** @type {ShownContribution | undefined} */
 let lastLike
 
@@ -157,15 +155,12 @@ export function showCounters(counters) {
  * @param {ShownContribution} vote
  */
 export function showVote(answer, vote) {
-  if (answer === (lastVote ?? answer)) reportTakenBack('vote', votes.get(answer), vote)
+  reportTakenBack('vote', votes.get(answer), vote)
   votes.set(answer, vote)
-  // Until the cluster has a new vote, the user still contributes to the earlier answer.
-  const pending = [...votes.keys()].filter((key) => votes.get(key)?.pending)
-  const chosen = pending.find((key) => key === lastVote) ?? pending[0]
   for (const [key, button] of answers) {
-    const { value = 0 } = votes.get(key) ?? {}
-    button.ariaPressed = String(chosen ? key === chosen : value > 0)
-    button.ariaBusy = key === chosen ? 'true' : null
+    const { value = 0, pending } = votes.get(key) ?? {}
+    button.ariaPressed = String(value > 0)
+    button.ariaBusy = pending && value > 0 ? 'true' : null
   }
   enableButtons()
 }
@@ -272,7 +267,6 @@ export function onLike(toggle) {
 export function onVote(answer, vote) {
   answers.get(answer)?.addEventListener('click', () => {
     notices.clear('vote')
-    lastVote = answer
     vote()
   })
 }

@@ -7,6 +7,7 @@ import { renderToString } from 'react-dom/server'
 import { QUEUED, Queued, SETTLED } from '../src/pagequeue/queued.js'
 import { liveContribution } from '../src/contribution.js'
 import { Emitter } from '../src/emitter.js'
+import { WARN } from '../src/names.js'
 import { useContribution, useContributors, useCounter, useRanking } from '../src/react/index.js'
 import { mount } from './dom.js'
 import { byTier, chanceOf, seedsOf } from './fakenode.js'
@@ -118,6 +119,19 @@ test('a like shows at once, and counts once if the stream is faster than the rep
   await tally.answer('contribute 1')
   await tally.answer('query', likes(2, 8, 1))
   assert.deepEqual([seen, buttons()[0].getAttribute('aria-busy')], [['♡7', '♥8', '♥9'], 'false'])
+})
+
+test('a stored click that is refused is taken back with its error, which is logged once', async (t) => {
+  const warn = t.mock.fn()
+  const { tally, seen } = await button(t, Object.assign(new Client(), { [WARN]: warn }))
+  const stored = { item: { operations: [{ op: 'contribute', group: 'post:1', counters: { likes: '1' } }], madeMs: 0 }, isLeftover: true }
+  await tally.publish(stored)
+  Object.assign(stored, { failure: Object.assign(new Error('closed'), { definite: true }) })
+  await tally.publish()
+  await tally.answer('query', likes(2, 7, 0))
+  await tally.send(likes(3, 9, 0))
+  assert.deepEqual(seen.slice(0, 2).concat(seen.slice(-2)), ['♡7', '♥8', '♡7 closed', '♡9 closed'])
+  assert.deepEqual(warn.mock.calls.map((call) => call.arguments), [['{"group":"post:1","keys":["likes"],"mine":true}: closed']])
 })
 
 test('liveContribution shares the state of a hook, and is silent after stop', async (t) => {

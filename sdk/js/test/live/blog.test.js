@@ -113,6 +113,16 @@ test('the blog loads with seven requests, and counts each view and like once', s
     await page.unrouteAll()
     await page.waitForFunction("!Object.keys(localStorage).some((name) => name.startsWith('tally-change '))")
     assert.equal((await reader.get(POSTS[9].group)).likes, 0)
+
+    // The notice about a refused like outlasts a like of another post.
+    const refusal = { status: 403, headers: { 'Access-Control-Allow-Origin': '*' }, json: { code: 'forbidden', status: 403, definite: true, detail: 'no rule allows this' } }
+    await page.route('**/v1/batch*', (route) => (route.request().postData()?.includes('"contribute"') ? route.fulfill(refusal) : route.continue()))
+    await heart.click()
+    await page.getByText('Your click was not saved.').waitFor()
+    await page.unrouteAll()
+    await page.getByRole('button', { name: `Like “${POSTS[8].title}”` }).click()
+    await page.locator('[aria-busy]').waitFor({ state: 'detached' })
+    assert.equal(await page.locator('#problem').textContent(), 'Your click was not saved. Please try again later.')
   })
 })
 
