@@ -79,8 +79,9 @@ test('the first hit of the search', async (t) => {
       'using/retries': ['idempotency key', 'retry', 'deduplication', 'webhook'],
       'using/queries': ['live query', 'presence'],
       'using/holds': ['hold', 'cart'],
-      'using/contributions': ['contribution', 'GDPR', 'ranking', 'leaderboard'],
+      'using/contributions': ['contribution', 'ranking', 'leaderboard'],
       'using/watches': ['watch', 'long poll', 'change feed', 'history'],
+      'using/timeline': ['timeline'],
       'using/access': ['permissions', 'rules', 'guest'],
       'using/recipes': ['wallet', 'rate limit', 'rate limiting', 'sliding window', 'throttle'],
       'using/go': ['Go client'],
@@ -94,6 +95,7 @@ test('the first hit of the search', async (t) => {
       'operating/members': ['How do I replace a dead node?', 'add a node'],
       'operating/monitoring': ['monitoring', 'alerts'],
       'operating/proxies': ['nginx'],
+      'operating/security': ['GDPR'],
       'operating/sizing': ['memory quota'],
       'operating/upgrading': ['upgrade'],
       // These topics have no guide.
