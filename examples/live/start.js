@@ -47,6 +47,6 @@ await nodes.killLeaderAtEnter(new Map([
     const reports = await Promise.all([...STREAMS.keys()].map((stream) => reportOf(tally, stream, opened)))
     return [...reports, 'The streams have ended.'].join('\n\n')
   }],
-  ['remove', async (user) => (user ? `Streams that had hearts of ${user}: ${await removeHearts(tally, user)}` : 'Type a name after remove.')],
+  ['remove', async (/** @type {string} */ user) => (user ? `Streams that had hearts of ${user}: ${await removeHearts(tally, user)}` : 'Type a name after remove.')],
   ['open', () => openAll().then(() => 'The streams are open.')],
 ]))
