@@ -83,8 +83,26 @@ func TestTimelinesAgreeWithTheFeed(t *testing.T) {
 					c.WaitAgree()
 					compareTimelines(t, c, random, began)
 				}
+				wantAllSorts(t, readFeed(t, c.WaitLeader()))
 			})
 		})
+	}
+}
+
+// wantAllSorts fails if the random writes have left out a sort of event.
+func wantAllSorts(t *testing.T, feed []feedEvent) {
+	for sort, is := range map[string]func(feedEvent) bool{
+		"set":          func(e feedEvent) bool { return e.Type == "set" },
+		"delete":       func(e feedEvent) bool { return e.Type == "delete" && !e.Expired },
+		"expiry":       func(e feedEvent) bool { return e.Expired },
+		"hold":         func(e feedEvent) bool { return e.Hold != "" },
+		"contribution": func(e feedEvent) bool { return e.Contributor != "" },
+		"huge amount":  func(e feedEvent) bool { return e.Delta > 1<<62 || e.Delta < -1<<62 },
+		"large batch":  func(e feedEvent) bool { return e.Group == "g3" && e.Delta == 9 },
+	} {
+		if !slices.ContainsFunc(feed, is) {
+			t.Errorf("the feed has no %s", sort)
+		}
 	}
 }
 
