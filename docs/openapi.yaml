@@ -1141,8 +1141,8 @@ paths:
         - $ref: "#/components/parameters/KeysParameter"
         - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/LastEventID"
-        - $ref: "#/components/parameters/LastEventIDInQuery"
         - $ref: "#/components/parameters/Prefer"
+        - $ref: "#/components/parameters/LastEventIDInQuery"
       responses:
         "200":
           description: The events, possibly none, and the position for the next request.
@@ -1207,8 +1207,8 @@ paths:
         - $ref: "#/components/parameters/Once"
         - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/LastEventID"
-        - $ref: "#/components/parameters/LastEventIDInQuery"
         - $ref: "#/components/parameters/Prefer"
+        - $ref: "#/components/parameters/LastEventIDInQuery"
       responses:
         "200": {$ref: "#/components/responses/WatchMany"}
         default: {$ref: "#/components/responses/ProblemReply"}
@@ -2101,8 +2101,9 @@ components:
       content:
         text/javascript: {}
         text/css: {}
-        application/json: {}
         image/svg+xml: {}
+      x-tally-other-content:
+        application/json: {}
     Ready:
       description: Ready.
       content:
