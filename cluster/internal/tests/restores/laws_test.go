@@ -68,7 +68,9 @@ func TestTestMachineAtADeadVotersAddressStopsNothing(t *testing.T) {
 				d.Heal()
 				d.WaitLeader(production...)
 				d.wantUndisturbed(production...)
-				d.wantFinding(production[0], "different_clusters", "which cluster has your data")
+				if machine.Running() { // with --join, it exits if it finds production in time
+					d.wantFinding(production[0], "different_clusters", "which cluster has your data")
+				}
 			}, "initial-cluster")
 		})
 	}

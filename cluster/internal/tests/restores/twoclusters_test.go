@@ -71,6 +71,7 @@ func (d badDay) wantNoClients(n, old *clustertest.Node) {
 func (d badDay) wantFinding(n *clustertest.Node, code, next string) {
 	d.t.Helper()
 	d.WaitFor(n.ID+" to report "+code, func() bool {
+		time.Sleep(100 * time.Millisecond) // an overview calls every member
 		return slices.ContainsFunc(n.Process().Overview(d.t.Context()).Findings, func(f counter.Finding) bool {
 			return f.Code == code && strings.Contains(f.Next, next)
 		})
