@@ -184,8 +184,9 @@ func (c *call) judge(ctx context.Context, f *failure) (ended bool, _ error) {
 		return false, nil
 	case f.refusal.Code == counter.IdempotencyKeyExpired:
 		return c.renew(ctx, f.refusal)
-	case f.refusal.Code == counter.IdempotencyKeyReused && c.doubted:
+	case f.refusal.Code == counter.IdempotencyKeyReused && (c.doubted || c.ownKey):
 		// Nodes add the options of a rule to a request, so after a reload a retry can differ from its first attempt.
+		// A new key can only have been taken by such an attempt, even if a proxy has hidden it by resending.
 		return true, withCause(ctx, counter.Errorf(counter.OutcomeUnknown, "the change may have been made, and its retry has failed with %s; read before you make it again", f.refusal.Code).WithParam(keyHeader))
 	case f.refusal.Code == counter.RateLimited:
 		c.notBefore = time.Now().Add(max(f.refusal.RetryAfter, backoffMin))

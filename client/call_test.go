@@ -82,7 +82,7 @@ func TestMutationEnds(t *testing.T) {
 		"refused by the state machine":          {steps: steps(refuse(counter.OutOfRange, sm)), want: counter.OutOfRange, tries: 1},
 		"unknown, then refused by it":           {steps: steps(reset, refuse(counter.OutOfRange, sm)), want: counter.OutOfRange, not: counter.OutcomeUnknown, tries: 2},
 		"unknown, then key reused":              {steps: steps(reset, refuse(counter.IdempotencyKeyReused, sm)), want: counter.OutcomeUnknown, not: counter.IdempotencyKeyReused, tries: 2},
-		"no leader, then key reused":            {steps: steps(refuse(counter.NoLeader, nil), refuse(counter.IdempotencyKeyReused, sm)), want: counter.IdempotencyKeyReused, tries: 2},
+		"no leader, then key reused":            {steps: steps(refuse(counter.NoLeader, nil), refuse(counter.IdempotencyKeyReused, sm)), want: counter.OutcomeUnknown, not: counter.IdempotencyKeyReused, tries: 2},
 		"refused at the door":                   {steps: steps(refuse(counter.Forbidden, nil)), want: counter.Forbidden, tries: 1},
 		"a refusal of a kind from the future":   {steps: steps(refuse("too_beautiful", map[string]any{"definite": true})), want: counter.Code("too_beautiful"), tries: 1},
 		"unknown, then refused at the door":     {steps: steps(reset, refuse(counter.Forbidden, nil)), want: counter.OutcomeUnknown, not: counter.Forbidden},

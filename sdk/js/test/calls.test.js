@@ -72,7 +72,7 @@ const settled = [
   ['the state machine', [outOfRange], { code: 10004, reason: 'out_of_range', definite: true, revision: 9 }],
   ['the state machine, after an unknown outcome', [unknown, outOfRange], { code: 10004, reason: 'out_of_range', definite: true, revision: 9 }],
   ['the state machine, after a broken connection', [reset, noLeader, outOfRange], { code: 10004, reason: 'out_of_range', definite: true }],
-  ['a key that was of use for something else, also as a batch', Array(2).fill(problem('idempotency_key_reused', { status: 422, revision: 9 })), { code: 10004, reason: 'idempotency_key_reused', definite: true }],
+  ['a key that a resent copy has taken, also as a batch', Array(2).fill(problem('idempotency_key_reused', { status: 422, revision: 9 })), { reason: 'idempotency_key_reused', definite: false }],
   ['something in between that refuses', [proxy(403)], { code: 2800, reason: 'unreachable', definite: true, status: 403 }],
   ['no identity', [problem('unauthenticated', { status: 401 })], { code: 60004, reason: 'unauthenticated', definite: true }],
 ]

@@ -119,8 +119,9 @@ class Call:
                 raise EndpointError(self._reasons())
         elif attempt.body["code"] == "idempotency_key_expired":
             self._renew_key(attempt.body)
-        elif attempt.body["code"] == "idempotency_key_reused" and self._uncertain:
+        elif attempt.body["code"] == "idempotency_key_reused":
             # Nodes add the options of a rule to a request, so after a reload a retry can differ from its first attempt.
+            # That attempt can be one that the client never saw, because proxies resend requests.
             detail = "the write may have been applied, and its key belongs to another request; read the counters first"
             raise OutcomeUnknown("idempotency_key_reused", self.key, detail)
         elif attempt.body.get("revision") or not self._uncertain:

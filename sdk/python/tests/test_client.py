@@ -58,7 +58,7 @@ class Outcomes(ClientTest):
             ([Response(307, b"", {"Location": "/elsewhere"})], unknown),
             ([LOST, EXPIRED], "OutcomeUnknown idempotency_key_expired"),
             ([LOST, REUSED], "OutcomeUnknown idempotency_key_reused"),
-            ([NO_LEADER, REUSED], "Refused idempotency_key_reused"),
+            ([NO_LEADER, REUSED], "OutcomeUnknown idempotency_key_reused"),
         ]:
             with self.subTest(script=str(script)[:200]):
                 node = self.node(*script)

@@ -242,7 +242,8 @@ class Attempts {
       return this.#newKeys++ < NEW_KEYS_MAX ? 'new key' : 'settled'
     }
     // Nodes add the options of a rule to a request, so after a reload a retry can differ from its first attempt.
-    if (reason === 'idempotency_key_reused' && earlier) return 'forgotten'
+    // That attempt can be one that the client never saw, because browsers and proxies resend requests.
+    if (reason === 'idempotency_key_reused') return 'forgotten'
     // This is the answer of the state machine, which is the same for all attempts.
     if (revision !== undefined) return 'settled'
     if (status === undefined || status >= 500 || status === 421 || !failure.definite) return 'retry'
