@@ -21,10 +21,16 @@ const eraseStepBytes = 1 << 20
 // EndSegment makes log.wal continue in a new segment, if its last segment begins at or before index.
 // The old segment's file is then deleted together with the entries that it has now. EndSegment does
 // nothing with another log.
+//
+// It refuses on a full disk. The node would give up the reserved rest of the segment, might not get
+// that space back, and would then stop at its next write.
 func (s *Store) EndSegment(index uint64) error {
 	wal, ok := s.backing.Log.(*walLog)
-	if !ok {
+	if !ok || index == 0 {
 		return nil
+	}
+	if free, err := s.FreeBytes(); err == nil && free < walSegmentBytes {
+		return errors.New("the disk has no room for a new segment of the log")
 	}
 	return s.guard.do(OpDeleteRange, func() error { return wal.endSegment(index) })
 }

@@ -47,6 +47,22 @@ func TestEndedSegmentGoesWithItsEntries(t *testing.T) {
 	}
 }
 
+func TestAFullDiskKeepsTheReservedSegment(t *testing.T) {
+	store, err := Open(Config{Dir: t.TempDir(), NodeID: "n1", Fatal: func(err error) { t.Error(err) }})
+	must(t, err)
+	log, free := store.backing.Log.(*walLog), uint64(walSegmentBytes-1)
+	store.backing.FreeBytes = func() (uint64, error) { return free, nil }
+	must(t, store.Log.StoreLogs(batchOf(1, 1, 3, 10)))
+	if err := store.EndSegment(3); err == nil || log.tail().BaseIndex != 1 {
+		t.Errorf("on a full disk, the last segment begins at %d: %v", log.tail().BaseIndex, err)
+	}
+	free++
+	if err := store.EndSegment(3); err != nil || log.tail().BaseIndex != 4 {
+		t.Errorf("with room, the last segment begins at %d: %v", log.tail().BaseIndex, err)
+	}
+	must(t, store.Close())
+}
+
 func TestOldCopiesOfUnfinishedWritesAreRemoved(t *testing.T) {
 	log, now := mustOpenWAL(t, t.TempDir()), time.Now()
 	want := storeBatches(t, log, 1)
