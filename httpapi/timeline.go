@@ -26,18 +26,21 @@ func (c *call) readTimeline() *counter.Error {
 	if q.since == nil {
 		return counter.Errorf(counter.InvalidRequest, "since is missing; send a time such as since=2026-01-31T12:00:00Z, or a duration such as since=1h").WithParam("since")
 	}
-	t, err := c.handler.service.Timeline(c.r.Context(), &c.caller, service.TimelineRequest{
+	err := c.handler.service.Timeline(c.r.Context(), &c.caller, service.TimelineRequest{
 		Group: c.group, Keys: c.query.keys, Since: *q.since, Until: q.until, Step: q.step, Changes: q.changes,
-	})
+	}, c.appendTimeline)
 	if err != nil {
 		return err
 	}
-	c.out = encode.AppendTimelineFields(append(c.out, '{'), &t, c.query.quoted)
-	if q.changes > 0 {
+	return c.replyPage()
+}
+
+func (c *call) appendTimeline(t *counter.Timeline) {
+	c.out = encode.AppendTimelineFields(append(c.out, '{'), t, c.query.quoted)
+	if c.query.timeline.changes > 0 {
 		c.out = append(watching.AppendEvents(append(c.out, `,"changes":[`...), t.Changes, c.query.quoted), ']')
 	}
 	c.out = append(c.out, "}\n"...)
-	return c.replyPage()
 }
 
 // setBound reads a time, or a duration before now.

@@ -20,11 +20,11 @@ type TimelineRequest struct {
 	Changes      int
 }
 
-// Timeline computes the past of a group from the history. It includes every write that was
-// acknowledged before the call.
-func (s *Service) Timeline(ctx context.Context, c *Caller, r TimelineRequest) (counter.Timeline, *counter.Error) {
+// Timeline computes the past of a group from the history, and passes it to use. It includes every write
+// that was acknowledged before the call. Other timelines wait for use, so it must not send the reply.
+func (s *Service) Timeline(ctx context.Context, c *Caller, r TimelineRequest, use func(*counter.Timeline)) *counter.Error {
 	if err := s.checkTimeline(c, r); err != nil {
-		return counter.Timeline{}, err
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(cmp.Or(c.Timeout, counter.TimelineTimeout), counter.TimelineTimeout))
 	defer cancel()
@@ -36,20 +36,22 @@ func (s *Service) Timeline(ctx context.Context, c *Caller, r TimelineRequest) (c
 		return reading, s.config.Hub.WaitPublished(ctx, reading.Revision)
 	})
 	if refusal != nil {
-		return counter.Timeline{}, refusal
+		return refusal
 	}
 	steps, refusal := timeline.NewRange(r.Since, r.Until, r.Step, s.config.Now())
 	if refusal != nil {
-		return counter.Timeline{}, refusal
+		return refusal
 	}
-	t, err := s.timelines.Timeline(ctx, timeline.Request{Range: steps, Keys: r.Keys, Changes: r.Changes, Current: current})
 	named, all := c.Principal.NamedInEvents(r.Group)
-	for i := range t.Changes {
-		if e := &t.Changes[i]; !all && !slices.Contains(named, e.Key) {
-			e.User, e.Contributor = "", ""
+	err := s.timelines.Timeline(ctx, timeline.Request{Range: steps, Keys: r.Keys, Changes: r.Changes, Current: current}, func(t *counter.Timeline) {
+		for i := range t.Changes {
+			if e := &t.Changes[i]; !all && !slices.Contains(named, e.Key) {
+				e.User, e.Contributor = "", ""
+			}
 		}
-	}
-	return t, s.Classify(c, err)
+		use(t)
+	})
+	return s.Classify(c, err)
 }
 
 // checkTimeline returns an error unless the caller may both read and watch the counters.

@@ -29,6 +29,7 @@ type History interface {
 type Scanner struct {
 	history History
 	places  chan struct{} // has an element for each request
+	using   chan struct{} // has an element while a finished timeline is in memory
 
 	mu      sync.Mutex
 	arrived []*job // not yet taken by the goroutine
@@ -47,17 +48,17 @@ type job struct {
 
 // NewScanner returns a scanner. It needs no closing.
 func NewScanner(history History) *Scanner {
-	return &Scanner{history: history, places: make(chan struct{}, RequestsMax)}
+	return &Scanner{history: history, places: make(chan struct{}, RequestsMax), using: make(chan struct{}, 1)}
 }
 
-// Timeline computes a timeline. The history must have published the revision of r.Current. An error
-// that is no *counter.Error is a bug.
-func (s *Scanner) Timeline(ctx context.Context, r Request) (counter.Timeline, error) {
+// Timeline computes a timeline, and passes it to use, which must not wait for anything. The history must
+// have published the revision of r.Current. An error that is no *counter.Error is a bug.
+func (s *Scanner) Timeline(ctx context.Context, r Request, use func(*counter.Timeline)) error {
 	select {
 	case s.places <- struct{}{}:
 		defer func() { <-s.places }()
 	default:
-		return counter.Timeline{}, retryLater("this node is already computing %d timelines; try another node, or this one later", RequestsMax)
+		return retryLater("this node is already computing %d timelines; try another node, or this one later", RequestsMax)
 	}
 	j := &job{fold: fold{Request: r}, ctx: ctx, last: cmp.Or(r.Current.ModRevision, r.Current.Revision), done: make(chan error, 1)}
 	var err error
@@ -66,11 +67,27 @@ func (s *Scanner) Timeline(ctx context.Context, r Request) (counter.Timeline, er
 	}
 	switch {
 	case errors.Is(err, counter.PositionTooOld):
-		return counter.Timeline{}, s.tooOld(r.SinceMs)
+		return s.tooOld(r.SinceMs)
 	case err != nil:
-		return counter.Timeline{}, err
+		return err
 	}
-	return j.finish()
+	return s.finish(j, use)
+}
+
+// finish lets one request at a time build and use its timeline. The requests of a sweep end together,
+// and a timeline can take ten megabytes, so they would otherwise take all CPUs and gigabytes of memory.
+func (s *Scanner) finish(j *job, use func(*counter.Timeline)) error {
+	select {
+	case s.using <- struct{}{}:
+		defer func() { <-s.using }()
+	case <-j.ctx.Done():
+		return retryLater("this node is busy with other timelines; try another node, or this one later")
+	}
+	t, err := j.finish()
+	if err == nil {
+		use(&t)
+	}
+	return err
 }
 
 // await hands a job to the goroutine, and waits for its end. It does not wait for a disk that hangs.

@@ -69,11 +69,15 @@ func (h *history) Scan(position uint64, visit func(packed.Block)) error {
 
 // ask requests a stream's timeline from a second on, and checks it.
 func ask(ctx context.Context, s *Scanner, stream int, since int64) error {
-	got, err := s.Timeline(ctx, Request{
+	var got *counter.Timeline
+	err := s.Timeline(ctx, Request{
 		Range:   Range{SinceMs: since * 1000, UntilMs: blocks*1000 + 1, StepMs: 60_000},
 		Current: counter.Reading{Group: ids()[stream], Revision: blocks},
-	})
-	if n := got.Counters["n"]; err == nil && (got.ChangeCount != blocks-since+1 || *n.Start != since-1 || n.Peak != blocks) {
+	}, func(t *counter.Timeline) { got = t })
+	if err != nil {
+		return err
+	}
+	if n := got.Counters["n"]; got.ChangeCount != blocks-since+1 || *n.Start != since-1 || n.Peak != blocks {
 		err = fmt.Errorf("since %d: got %d changes, from %d to %d", since, got.ChangeCount, *n.Start, n.Peak)
 	}
 	return err
@@ -97,6 +101,28 @@ func TestRequestsShareAScan(t *testing.T) {
 		}
 		if requests.Wait(); h.reads.Load() > 3*blocks/2 {
 			t.Errorf("%d requests have read %d blocks of %d", streams, h.reads.Load(), blocks)
+		}
+	})
+}
+
+func TestRequestsThatEndTogetherTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := NewScanner(new(history))
+		ctx, cancel := context.WithTimeout(t.Context(), 4500*time.Millisecond)
+		defer cancel()
+		var used, refused atomic.Int64
+		var requests sync.WaitGroup
+		for range 8 {
+			r := Request{Range: Range{SinceMs: 1000, UntilMs: 2000, StepMs: 1000}, Current: counter.Reading{Group: ids()[0], Revision: 1}}
+			requests.Go(func() {
+				err := s.Timeline(ctx, r, func(*counter.Timeline) { used.Add(1); time.Sleep(time.Second) })
+				if errors.Is(err, counter.Overloaded) {
+					refused.Add(1)
+				}
+			})
+		}
+		if requests.Wait(); used.Load() != 5 || refused.Load() != 3 {
+			t.Errorf("%d timelines were used and %d refused, want 5 and 3", used.Load(), refused.Load())
 		}
 	})
 }
