@@ -268,6 +268,7 @@ func TestEmptyNodeJoinsTheReplacementAndNoCopy(t *testing.T) {
 		backup := d.backup(n1)
 		staging.SetAside()
 		d.WaitFor("the removal", func() bool { return n1.RemoveMember("n3").OK() })
+		time.Sleep(noticed) // a member's last call would stop the copy at its first start
 		staging.RestoreCopy(backup)
 		alone(staging)
 		staging.Start()
