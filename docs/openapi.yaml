@@ -1092,7 +1092,7 @@ paths:
           in: query
           description: >-
             The end of the range, which is not part of it, in the same forms as `since`. The default, and the latest
-            possible end, is the cluster's time.
+            possible end, is `now`, the cluster's time.
           schema: {type: string, examples: [30m, "2026-01-31T13:00:00Z"]}
         - name: step
           in: query

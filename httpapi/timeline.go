@@ -45,13 +45,16 @@ func (c *call) appendTimeline(t *counter.Timeline) {
 
 // setBound reads a time, or a duration before now.
 func setBound(bound *timeline.Bound, text string) *counter.Error {
+	if text == "now" {
+		return nil
+	}
 	if ago, err := timetext.ParseDuration(text); err == nil && ago >= 0 {
 		bound.Ago = ago
 		return nil
 	}
 	var err error
 	if bound.Time, err = time.Parse(time.RFC3339, text); err != nil || bound.Time.Unix() < 0 {
-		return counter.Errorf(counter.InvalidRequest, "%s is neither a time from 1970 on nor a duration before now; "+
+		return counter.Errorf(counter.InvalidRequest, "%s is neither a time with a zone, from 1970 on, nor a duration before now; "+
 			"write it like 90m or 2026-01-31T12:00:00Z, and a + as %%2B", hint.Shorten(text))
 	}
 	return nil

@@ -88,6 +88,8 @@ func TestTimelineRefusesBadParameters(t *testing.T) {
 		"since=1969-12-31T00:00:00Z": "neither a time",
 		"since=2999-01-01T00:00:00Z": "not before the cluster's time",
 		"since=0s":                   "not before the cluster's time",
+		"since=now":                  "not before the cluster's time",
+		"since=2030-01-01T12:00:00":  "with a zone",
 		"since=1h&until=2h":          "until is not after since",
 		"since=1h&until=soon":        "neither a time",
 		"since=1h&step=0s":           "whole seconds",
@@ -101,7 +103,7 @@ func TestTimelineRefusesBadParameters(t *testing.T) {
 			t.Errorf("%s: got %s, want %q", query, got.body, want)
 		}
 	}
-	for _, query := range []string{"since=1500m&changes=1000", "since=1h&until=2999-01-01T00:00:00Z", "since=100000d&step=100000d"} {
+	for _, query := range []string{"since=1500m&changes=1000", "since=1h&until=now", "since=1h&until=2999-01-01T00:00:00Z", "since=100000d&step=100000d"} {
 		a.do("GET", "/v1/groups/g/timeline?"+query, "").ok()
 	}
 }

@@ -54,7 +54,10 @@ Reading a long history takes time, so the command waits for up to a minute unles
 		if err := errors.Join(err, exclusive(c, "csv", "output")); err != nil {
 			return err
 		}
-		if q.Keys, q.Changes = args[1:], *changes; q.Changes != 0 && (*asCSV || p.form() == formPlain) {
+		if q.Keys, q.Changes = args[1:], *changes; q.Changes != 0 && p.settings.Output == "" {
+			p.settings.Output = formTable // also in a pipe, because the plain format has no changes
+		}
+		if q.Changes != 0 && (*asCSV || p.form() == formPlain) {
 			return usagef("CSV and the plain format have only steps; for --changes, use -o table, -o json or -o yaml")
 		}
 		ctx := c.Context()
@@ -69,6 +72,9 @@ Reading a long history takes time, so the command waits for up to a minute unles
 				return fmt.Errorf("%w\nTo see what the history has, pass --since %s", err, counter.TimeText(refusal.EarliestMs))
 			} else if err != nil {
 				return err
+			}
+			if len(t.Counters) == 0 {
+				fmt.Fprintln(p.Stderr, "The group has no such counter now, and none has changed in this time.")
 			}
 			if !*asCSV {
 				return p.print(timelineDocument(&t))
@@ -92,7 +98,7 @@ func parseTimelineQuery(since, until, step string, now time.Time) (q counter.Tim
 			return q, err
 		}
 	}
-	if until != "" {
+	if until != "" && until != "now" {
 		q.Until, err = parseMoment("until", until, now)
 	}
 	return q, err
@@ -141,9 +147,6 @@ func timelineDocument(t *counter.Timeline) document {
 		d.rows = append(d.rows, timelineRow(t, key))
 	}
 	var note strings.Builder
-	if len(t.Counters) == 0 {
-		note.WriteString("No such counter exists, or has changed in this time.\n")
-	}
 	fmt.Fprintf(&note, "From %s to %s. Changes: %d", t.Since.Local().Format(time.DateTime), t.Until.Local().Format(time.DateTime+" MST"), t.ChangeCount)
 	if len(t.Changes) > 0 {
 		note.WriteString("\n\n")

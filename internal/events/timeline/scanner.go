@@ -146,7 +146,8 @@ func (s *Scanner) tooOld(sinceMs int64) error {
 		return counter.Errorf(counter.PositionTooOld, "this node keeps no history, and no other node has all changes since %s; run the nodes with --history",
 			counter.TimeText(sinceMs)).WithParam("since")
 	}
-	err := counter.Errorf(counter.PositionTooOld, "the history lacks changes since %s; ask with since=%s or later; see --history and --history-bytes-max",
+	err := counter.Errorf(counter.PositionTooOld, "the history lacks changes since %s; ask with since=%s or later; "+
+		"earlier ones were deleted because of --history or --history-bytes-max, or precede a restore",
 		counter.TimeText(sinceMs), counter.TimeText(earliest)).WithParam("since")
 	err.EarliestMs = earliest
 	return err
