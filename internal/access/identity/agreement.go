@@ -25,16 +25,26 @@ func (p pair) problem() string {
 	if fields == nil {
 		return ""
 	}
-	advice := "give them groups or keys that do not overlap, or"
-	if slices.Equal(fields, []string{"max"}) && p.later.isExceptionTo(&p.earlier) {
-		advice = "an exception must come first, so"
-	}
 	text := fmt.Sprintf("this rule and the rule in line %d cover the same counters, but differ in %s; %s replace both with:",
-		p.earlier.line, strings.Join(fields, ", "), advice)
+		p.earlier.line, strings.Join(fields, ", "), p.advice(fields))
 	for _, r := range p.rewritten() {
 		text += "\n    - " + r.String()
 	}
 	return text
+}
+
+// advice returns the words that lead to the rewritten rules. It names the other ways out, because the
+// rewrite takes the stricter rule, and so drops what the author wanted from the looser one.
+func (p pair) advice(fields []string) string {
+	switch {
+	case slices.Contains(fields, "claimed"):
+		return `to keep the other groups open, give those that need a claim their own prefix; or, to shut out all visitors and all tokens without the claim "groups",`
+	case slices.Equal(fields, []string{"max"}) && p.later.isExceptionTo(&p.earlier):
+		return "an exception must come first, so"
+	case p.earlier.who != p.later.who && !slices.Contains(fields, "while") && !slices.Contains(fields, "additive"):
+		return "give them callers (who), groups or keys that do not overlap, or"
+	}
+	return "give them groups or keys that do not overlap, or"
 }
 
 // differences returns the fields in which the rules must agree, but do not.

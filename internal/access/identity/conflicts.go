@@ -39,7 +39,7 @@ func (r *rule) exposesGate(writer *rule) string {
 	if r.while == "" || !writer.hasKey(r.while) || !writer.writes() || !r.sharesGroups(writer) {
 		return ""
 	}
-	return fmt.Sprintf("users could open or close a group, because the rule in line %d lets them write the counter %q; give that rule keys without it", writer.line, r.while)
+	return fmt.Sprintf("users could open or close a group, because the rule in line %d lets them write the counter %q; only your backend may write it, so give that rule keys without it, or remove the rule", writer.line, r.while)
 }
 
 // givesAway says how a user with a well-chosen name would get groups of other through a pattern of r.

@@ -22,18 +22,19 @@ func TestOnlyAnExceptionMayDiffer(t *testing.T) {
 		differs = "line 2: this rule and the rule in line 1 cover the same counters, but differ in "
 	)
 	for earlier, reason := range map[string]string{
-		`groups: ["*"], max: 5`:                                           differs + "max; an exception must come first",
-		`groups: ["live:1*"], keys: [a, likes], max: 5`:                   differs + "max; give",
-		`groups: ["live:1"], max: 5`:                                      differs + "max; give",
-		`groups: ["live:1", hall], keys: [likes], max: 5`:                 differs + "max; give",
-		`groups: ["live:1"], keys: [likes], max: 1, claimed: true`:        differs + "claimed;",
-		`groups: ["live:1"], keys: [likes], max: 1, ttl: 5s, while: open`: differs + "while, ttl;",
-		`groups: ["live:1"], keys: [likes], max: 5, who: [guests, users]`: "",
-		`groups: ["live:1"], max: 1`:                                      "",
-		`groups: ["live:*"], keys: [a], max: 5`:                           "",
-		`groups: ["live:12*"], keys: [likes], max: 5`:                     "",
-		`groups: ["live:*"], keys: [likes], max: 1, claimed: true`:        "",
-		`groups: ["*"], max: 5, who: guests`:                              "",
+		`groups: ["*"], max: 5`:                                            differs + "max; an exception must come first",
+		`groups: ["live:1*"], keys: [a, likes], max: 5`:                    differs + "max; give",
+		`groups: ["live:1"], max: 5`:                                       differs + "max; give",
+		`groups: ["live:1", hall], keys: [likes], max: 5`:                  differs + "max; give",
+		`groups: ["live:1"], keys: [likes], max: 1, claimed: true`:         differs + "claimed; to keep the other groups open",
+		`groups: ["live:1*"], keys: [likes], max: 5, who: [guests, users]`: differs + "max; give them callers (who)",
+		`groups: ["live:1"], keys: [likes], max: 1, ttl: 5s, while: open`:  differs + "while, ttl;",
+		`groups: ["live:1"], keys: [likes], max: 5, who: [guests, users]`:  "",
+		`groups: ["live:1"], max: 1`:                                       "",
+		`groups: ["live:*"], keys: [a], max: 5`:                            "",
+		`groups: ["live:12*"], keys: [likes], max: 5`:                      "",
+		`groups: ["live:*"], keys: [likes], max: 1, claimed: true`:         "",
+		`groups: ["*"], max: 5, who: guests`:                               "",
 	} {
 		wantRules(t, "may: [contribute], "+earlier+like, reason)
 	}

@@ -161,9 +161,9 @@ func TestRulesForContributions(t *testing.T) {
 		{give("live:1", "hearts", 1, withdraw), "", "is additive"},
 		{give("live:1", "likes", 1, exclusive("hearts")), "", "is additive"},
 		{give("free", "a", -1), "", "no rule can allow less"},
-		{give("live:1", "gifts", 1), "", `keys: ["gifts"], may: [read, contribute], max: 1}`},
-		{give("live:1", "gifts", 1, withdraw), "", `keys: ["gifts"], may: [read, contribute], max: 1}`},
-		{give("live:1", "likes", 1, exclusive("gifts")), "", `keys: ["gifts"], may: [read, contribute], max: 1}`},
+		{give("live:1", "gifts", 1), "", `keys: ["gifts"], may: [read, contribute], max: 1, existing: true}`},
+		{give("live:1", "gifts", 1, withdraw), "", `keys: ["gifts"], may: [read, contribute], max: 1, existing: true}`},
+		{give("live:1", "likes", 1, exclusive("gifts")), "", `keys: ["gifts"], may: [read, contribute], max: 1, existing: true}`},
 		{give("live:1", "likes", 1, also("viewers")), "", "one counter in each operation"},
 		{give("poll:1", "yes", 1, increase, also("no")), "", "one counter in each operation"},
 	} {
@@ -339,6 +339,12 @@ func TestSuggestedRuleAgreesWithTheFile(t *testing.T) {
 	}
 	all := counter.Operation{Kind: counter.Delete, Group: "room:1", All: true}
 	wantForbidden(t, all, ruled(t, file, nil).CheckOperation(&all), "would disagree with the rule in line 2")
+}
+
+func TestSuggestedRuleLetsUsersCreateNoCounters(t *testing.T) {
+	p := ruled(t, `- {groups: ["live:*"], keys: [likes], may: [read, contribute], max: 1, existing: true}`, nil)
+	o := change(counter.Set, "live:1", "claps", 1)
+	wantForbidden(t, o, p.CheckOperation(&o), `max: 1, existing: true}`)
 }
 
 // The file would be invalid with such a rule.

@@ -35,10 +35,10 @@ func (p Principal) missingRule(verb Verb, groups scope, key string, amount uint6
 			}
 		}
 	}
-	writer, gate := p.nearestWriter(verb, groups, key)
+	writer, gate, existing := p.nearestWriter(verb, groups, key)
 	// Without claimed, the rule would give the group to all users.
 	missing := rule{who: who, groups: []*groupPattern{groups.forAnyUser(p.User)}, may: []Verb{verb}, claimed: p.claimsGroups(),
-		max: int64(min(max(amount, 1), math.MaxInt64)), while: gate}
+		max: int64(min(max(amount, 1), math.MaxInt64)), while: gate, existing: existing && verb.writesAmount()}
 	if key != allKeys {
 		missing.keys = []string{key}
 	}
@@ -66,18 +66,20 @@ func (p Principal) missingRule(verb Verb, groups scope, key string, amount uint6
 }
 
 // nearestWriter returns the first rule that lets any callers write the counter of a refused write, and the
-// gate of the group. A second rule for that counter would lack the first one's limits, so none is suggested.
-func (p Principal) nearestWriter(verb Verb, groups scope, key string) (writer *rule, gate string) {
+// while and existing of the group's rules. A second rule for that counter would lack the first one's limits,
+// so none is suggested.
+func (p Principal) nearestWriter(verb Verb, groups scope, key string) (writer *rule, gate string, existing bool) {
 	for i := range p.rules.list {
 		r := &p.rules.list[i]
 		if !verb.writes() || !r.writes() || !p.isGranted(r.groups, groups) {
 			continue
 		}
-		if gate = cmp.Or(gate, r.while); writer == nil && r.hasKey(key) {
+		gate, existing = cmp.Or(gate, r.while), existing || r.existing
+		if writer == nil && r.hasKey(key) {
 			writer = r
 		}
 	}
-	return writer, gate
+	return writer, gate, existing
 }
 
 // forAnyUser returns a pattern for s, with the placeholder where the user's name is a part of the
