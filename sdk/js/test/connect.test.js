@@ -97,6 +97,12 @@ test('a refusal for a bound names its group', async (t) => {
   await assert.rejects(tally.batch(['show:1', 'show:2'].map((group) => ({ op: 'decrease', group, key: 'seats', min: 0 }))), { ...expected, operation: 1 })
 })
 
+test('a refusal that names its group does not do so twice', async (t) => {
+  const detail = 'the group "show:2" is closed'
+  const node = await FakeNode.start(t, [problem('group_closed', { status: 409, revision: 7, detail })])
+  await assert.rejects(client(t, node).increase('show:2', 'claps'), { group: 'show:2', message: detail })
+})
+
 test('options that are no object are refused', async () => {
   const tally = /** @type {any} */ (connect('http://127.0.0.1:1'))
   for (const call of [() => tally.increase('g', 'a', 5), () => tally.decrease('g', 'a', 5), () => tally.set('g', 'a', 5, 6), () => tally.get('g', 'a'), () => tally.delete('g', 'a', 'b')]) {

@@ -54,7 +54,8 @@ function withGroup(error, operations) {
   if (!(error instanceof TallyError) || error.revision === undefined) return error
   const group = (operations.length === 1 ? operations[0] : operations[error.operation ?? -1])?.group
   if (group === undefined) return error
-  return new TallyError(error.reason, `group ${JSON.stringify(group)}: ${error.message}`, { ...error, cause: error.cause, group })
+  const name = `group ${JSON.stringify(group)}`
+  return new TallyError(error.reason, error.message.includes(name) ? error.message : `${name}: ${error.message}`, { ...error, cause: error.cause, group })
 }
 
 export const advice = { checkFields, withGroup }
