@@ -133,16 +133,35 @@ for (const [name, recipe] of [...recipes, ...leaderboards, /** @type {const} */ 
 test('a room that is still open', needsCluster, async (t) => {
   const setting = await prepare(t, room)
   const recipe = room.slice(0, room.findIndex(({ headings }) => headings[3] === 'Ban a viewer'))
-  const { startBattle, cheer, rose, boardsAt, watch } = await run(setting, recipe, '{ startBattle, cheer, rose, boardsAt, watch }')
+  const { send, openRoom, startBattle, stopBattle, cheer, rose, boardsAt, watch } =
+    await run(setting, recipe, '{ send, openRoom, startBattle, stopBattle, cheer, rose, boardsAt, watch }')
 
   await t.test('a viewer who leaves and returns is one unique viewer', async () => {
     /** @type {Record<string, number>} */
     let shown = {}
-    watch(setting.ann, (/** @type {typeof shown} */ counters) => (shown = counters))
+    watch(setting.ann, 'room:1', (/** @type {typeof shown} */ counters) => (shown = counters))
     await until(() => shown.viewers === 1)
-    watch(setting.guest, () => {})
+    watch(setting.guest, 'room:1', () => {})
     await until(() => shown.viewers === 2)
     assert.equal(shown.unique, 2)
+  })
+
+  await t.test('a viewer who waits for the opening is a unique viewer', async () => {
+    /** @type {Record<string, number> | undefined} */
+    let shown
+    const leave = watch(setting.bob, 'room:2', (/** @type {typeof shown} */ counters) => (shown = counters))
+    await until(() => shown !== undefined)
+    await openRoom('room:2')
+    await until(() => shown?.unique === 1)
+    leave()
+  })
+
+  await t.test('an end that overtakes its start is final', async () => {
+    await send([{ op: 'set', group: 'room:3', counters: { open: 0 } }])
+    assert.deepEqual([await openRoom('room:3'), await setting.ann.get('room:3')], ['condition_failed', { open: 0 }])
+    await stopBattle('battle:3')
+    await startBattle({ battle: 'battle:3', endsAt: new Date(Date.now() + 300_000).toISOString() })
+    assert.equal(await cheer('battle:3', 'red', { ...rose, id: 'overtaken', coins: 1 }), 'condition_failed')
   })
 
   await t.test('a start that arrives after its deadline opens no battle', async () => {
