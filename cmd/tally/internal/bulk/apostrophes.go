@@ -53,8 +53,16 @@ var (
 	markedInnerFormula = regexp.MustCompile(`;'(['"\p{Zs}]*[=+@-])`)
 )
 
-// markCell returns the cell for a name.
-func markCell(name string) string {
+// NumberCell returns the CSV cell in which a spreadsheet keeps all digits of a whole number.
+func NumberCell(number string) string {
+	if len(strings.TrimPrefix(number, "-")) > exactDigitsMax {
+		return textMark + number
+	}
+	return number
+}
+
+// NameCell returns the CSV cell in which a spreadsheet keeps a name as text.
+func NameCell(name string) string {
 	if strings.Contains(name, ";") {
 		name = innerFormula.ReplaceAllString(name, ";'$1")
 	}
@@ -64,7 +72,7 @@ func markCell(name string) string {
 	return name
 }
 
-// unmarkCell is the inverse of markCell.
+// unmarkCell is the inverse of NameCell.
 func unmarkCell(cell string) string {
 	name := unmarkName(cell)
 	if strings.Contains(name, ";'") {

@@ -93,11 +93,8 @@ func (t *Table) mayBeShifted(h *header, cells []string) bool {
 // count before it.
 func (t *Table) spillsOver(h *header, cells []string) bool {
 	last := len(h.names) - 1
-	if len(cells) <= len(h.names) {
-		return false
-	}
 	column := slices.Index(h.at, last)
-	return column >= 0 && t.options.columns[column].hasCounts && ambiguousNumber.MatchString(cells[last]+","+cells[last+1])
+	return len(cells) > len(h.names) && column >= 0 && t.options.columns[column].hasCounts && ambiguousNumber.MatchString(cells[last]+","+cells[last+1])
 }
 
 // csvReader splits text into rows. Unlike encoding/csv, it allows spaces around quotes, and keeps
@@ -197,7 +194,7 @@ func appendCSVHeader(out []byte, rows []Row, users bool) []byte {
 	if users {
 		start = usersStart
 	}
-	if anyName(func(name string) bool { return markCell(name) != name }) {
+	if anyName(func(name string) bool { return NameCell(name) != name }) {
 		end = markedEnd
 	}
 	return append(out, start+end...)
@@ -209,16 +206,13 @@ func appendCSVRow(out []byte, r *Row, users bool) []byte {
 		names = names[:2]
 	}
 	for _, name := range names {
-		cell := markCell(name)
+		cell := NameCell(name)
 		if strings.ContainsAny(cell, `,;"`) {
 			cell = `"` + strings.ReplaceAll(cell, `"`, `""`) + `"`
 		}
 		out = append(append(out, cell...), ',')
 	}
-	if r.Value >= 1e15 || r.Value <= -1e15 { // more than exactDigitsMax digits
-		out = append(out, textMark...)
-	}
-	out = append(strconv.AppendInt(out, r.Value, 10), ',')
+	out = append(append(out, NumberCell(strconv.FormatInt(r.Value, 10))...), ',')
 	if r.Expiry.Rule == counter.ExpireAt {
 		out = append(out, r.Expiry.String()...)
 	}

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"tally/client"
 	"tally/counter"
 )
@@ -102,7 +100,7 @@ func (m Merge) send(ctx context.Context, r mergeRequest) (Merged, error) {
 		expired += r.dropExpired()
 		operations, owners := r.operations()
 		result, err := m.Cluster.Batch(ctx, operations)
-		at := refusedOperation(err, len(operations))
+		at, _ := refusedOperation(err, len(operations))
 		switch {
 		case err == nil:
 			added := len(r.rows)
@@ -152,37 +150,23 @@ func (r *mergeRequest) dropExpired() int {
 
 // locate adds the place in the file to an error that names an operation.
 func (r *mergeRequest) locate(err error, owners []int) error {
-	if at := refusedOperation(err, len(owners)); at >= 0 && len(r.rows) > 0 {
+	if at, _ := refusedOperation(err, len(owners)); at >= 0 && len(r.rows) > 0 {
 		return fmt.Errorf("%s: %w", r.rows[owners[at]].place(), err)
 	}
 	return err
 }
 
-// refusedOperation returns the index of the operation that err names, among so many, or -1.
-func refusedOperation(err error, count int) int {
-	if refusal, ok := errors.AsType[*counter.Error](err); ok && refusal.Operation != nil && *refusal.Operation < count {
-		return *refusal.Operation
-	}
-	return -1
-}
-
-// eachRequest calls send for the requests of several parts at a time, until one call fails or ctx ends.
-// It waits for the calls in flight, so that their outcomes are known.
+// eachRequest calls send for the requests of several parts at a time, like each.
 func (m Merge) eachRequest(ctx context.Context, send func(mergeRequest) error) error {
-	sends, running := errgroup.WithContext(ctx)
-	sends.SetLimit(mergesInFlight)
-	for rows := range parts(m.Table.fileRows) {
-		sends.Go(func() error {
-			for r := range m.requestsOf(rows) {
-				if err := running.Err(); err != nil {
-					return err
-				}
-				if err := send(r); err != nil {
-					return err
-				}
+	return each(ctx, mergesInFlight, parts(m.Table.fileRows), func(running context.Context, rows []Row) error {
+		for r := range m.requestsOf(rows) {
+			if err := running.Err(); err != nil {
+				return err
 			}
-			return nil
-		})
-	}
-	return sends.Wait()
+			if err := send(r); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }

@@ -1,12 +1,11 @@
 package bulk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-
-	"golang.org/x/sync/errgroup"
 
 	"tally/counter"
 )
@@ -55,7 +54,7 @@ func (m Merge) recordID(ctx context.Context) error {
 	if !errors.Is(err, counter.AlreadyApplied) {
 		return err
 	}
-	if refusedOperation(err, 2) == thisFile {
+	if at, _ := refusedOperation(err, 2); at == thisFile {
 		return nil
 	}
 	return ErrOtherFile
@@ -71,21 +70,14 @@ func (m Merge) checkID(ctx context.Context) error {
 	case at == anyFile:
 		return ErrOtherFile
 	}
-	lookups, running := errgroup.WithContext(ctx)
-	lookups.SetLimit(batchesInFlight)
-	for rows := range parts(m.Table.fileRows) {
-		lookups.Go(func() error {
-			for ids := range slices.Chunk(m.oldIDs(rows), lookupsMax) {
-				if at, err := m.firstKnown(running, ids); err != nil {
-					return err
-				} else if at >= 0 {
-					return ErrOldMerge
-				}
+	return each(ctx, batchesInFlight, parts(m.Table.fileRows), func(running context.Context, rows []Row) error {
+		for ids := range slices.Chunk(m.oldIDs(rows), lookupsMax) {
+			if at, err := m.firstKnown(running, ids); err != nil || at >= 0 {
+				return cmp.Or(err, ErrOldMerge)
 			}
-			return nil
-		})
-	}
-	return lookups.Wait()
+		}
+		return nil
+	})
 }
 
 // lookupsMax keeps a lookup below batchBytesMax, even if JSON escapes each byte of its groups.
@@ -101,7 +93,8 @@ func (m Merge) firstKnown(ctx context.Context, ids []counter.Operation) (int, er
 	}
 	switch _, err := m.Cluster.Batch(ctx, operations); {
 	case errors.Is(err, counter.AlreadyApplied):
-		return refusedOperation(err, len(ids)), nil
+		at, _ := refusedOperation(err, len(ids))
+		return at, nil
 	case errors.Is(err, counter.ConditionFailed), errors.Is(err, counter.StateFull): // a known ID precedes both
 		return -1, nil
 	default:
