@@ -80,37 +80,50 @@ func (x *labelIndex) add(r *record, options *Options) {
 	x.ofLine = append(x.ofLine, numbers)
 }
 
-// checkTotals returns an error if one label marks rows that are the sum of the other rows of their
-// counter. Small counts do that by chance, as 2, 2 and 4 do. So the label must do it for several counters,
-// for most counters that have it, and not just for a handful in a large file.
+// rowSum adds up some rows of a counter.
+type rowSum struct{ sum, rows int64 }
+
+// isTotalIn reports whether the rows look like totals among all rows of their counter: they are larger than
+// the average, and make up half of the sum. With subtotals and a grand total, each level makes up a third.
+func (p rowSum) isTotalIn(all rowSum) bool {
+	isFraction := func(a, b int64) bool { return b*p.sum == a*all.sum && b*p.rows < a*all.rows }
+	return isFraction(1, 2) || all.rows >= 6 && (isFraction(1, 3) || p.rows >= 3 && isFraction(2, 3))
+}
+
+// checkTotals returns an error if one label marks the totals of most counters that have it. Small or round
+// counts look like totals by chance, as 2, 2 and 4 do, and that happens more often in a large file. So the
+// label needs several such counters, or one with a sum that is too exact to be chance.
 func (x *labelIndex) checkTotals(sorted []Row) error {
-	type part struct{ sum, rows int64 }
 	present, matched, counters := make([]int, len(x.labels)), make([]int, len(x.labels)), 0
+	precision := make([]int64, len(x.labels)) // the largest total, in units of its rows' common divisor
 	for rows := range runs(sorted, sameCounter) {
 		if len(rows) < 3 {
 			continue
 		}
 		counters++
-		var all part
-		marked := map[int32]part{}
+		all, marked, unit := rowSum{}, map[int32]rowSum{}, int64(0)
 		for _, row := range rows {
-			all = part{all.sum + row.Value, all.rows + 1}
+			all = rowSum{all.sum + row.Value, all.rows + 1}
+			for rest := row.Value; rest != 0; {
+				unit, rest = rest, unit%rest
+			}
 			for _, number := range x.ofLine[row.Line] {
-				marked[number] = part{marked[number].sum + row.Value, marked[number].rows + 1}
+				marked[number] = rowSum{marked[number].sum + row.Value, marked[number].rows + 1}
 			}
 		}
 		for number, p := range marked {
 			if p.sum == 0 && all.sum == 0 { // it says nothing
 				continue
 			}
-			if present[number]++; 2*p.sum == all.sum && 2*p.rows < all.rows {
+			if present[number]++; p.isTotalIn(all) {
 				matched[number]++
+				precision[number] = max(precision[number], p.sum/unit, -p.sum/unit)
 			}
 		}
 	}
 	best := -1
 	for number, n := range matched {
-		if n >= 2 && 4*n > 3*present[number] && n >= min(10, counters/10) &&
+		if 4*n > 3*present[number] && (n >= max(2, min(10, counters/10)) || precision[number] >= 100*int64(counters)) &&
 			(best < 0 || n > matched[best] || n == matched[best] && x.labels[best].Text == "") {
 			best = number
 		}
@@ -118,8 +131,9 @@ func (x *labelIndex) checkTotals(sorted []Row) error {
 	if best < 0 {
 		return nil
 	}
-	return fmt.Errorf("for %d counters, the rows with %q in the column %q are the sum of the other rows, so --add-up would count everything twice; "+
-		"pass %s, or remove that column if these rows are no totals", matched[best], x.labels[best].Text, x.labels[best].Column, x.labels[best].flag())
+	return fmt.Errorf("the rows with %q in the column %q are totals of other rows, which --add-up would count again; "+
+		"pass %s, and skip any other totals and subtotals too; if these rows are no totals, remove that column",
+		x.labels[best].Text, x.labels[best].Column, x.labels[best].flag())
 }
 
 // columnSum adds up the counts that one column gives to one key.

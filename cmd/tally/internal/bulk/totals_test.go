@@ -19,6 +19,13 @@ func TestRowsWithTotalsAreNotAddedUp(t *testing.T) {
 		{header + votes + ",tea,60\n,coffee,45", "", "pass --skip 'Area='"},
 		{header + votes + ",tea,60\n,coffee,45", "Area=", sums},
 		{header + votes + "l'an,tea,51\nl'an,coffee,38\nl'an,tea,9\nl'an,coffee,7", "", `pass --skip 'Area=l'\''an'`}, // subtotals
+		{header + votes + "Part,tea,51\nPart,coffee,38\nPart,tea,9\nPart,coffee,7\nAll,tea,60\nAll,coffee,45", "", "pass --skip 'Area=All'"},
+		{header + votes + "Part,tea,51\nPart,coffee,38\nPart,tea,9\nPart,coffee,7\nAll,tea,60\nAll,coffee,45", "Area=All", "pass --skip 'Area=Part'"},
+		{header + votes + ",tea,51\n,coffee,38\n,tea,9\n,coffee,7\n,tea,60\n,coffee,45", "", "pass --skip 'Area='"},
+		{header + "a,tea,310\nb,tea,207\nAll,tea,517", "", "pass --skip 'Area=All'"},
+		{header + votes + "a,milk,310\nb,milk,207\nAll,milk,517", "", "pass --skip 'Area=All'"},
+		{header + "a,tea,2000\nb,tea,3000\nc,tea,5000", "", "poll|tea|10000|"},
+		{header + "a,tea,517\nb,tea,0\nc,tea,517", "", "poll|tea|1034|"},
 		{header + votes + "Source: the office", "Area=Source: the office", sums},
 		{header + votes, "Area=Gesamt", "--skip 'Area=Gesamt' matches no row"},
 		{header + "a,tea,2\nb,tea,2\nc,tea,4", "", "poll|tea|8|"},
