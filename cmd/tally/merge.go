@@ -64,11 +64,11 @@ func (p *program) mergeFailed(ctx context.Context, merge bulk.Merge, err error) 
 			cause = "it was interrupted"
 		}
 		fmt.Fprintf(p.Stderr, "tally: the merge has stopped after %d of %d rows: %s\n"+
-			"Remove the cause, and repeat the command with the same file and flags within %d days; nothing counts twice.\n",
+			"Remove the cause, and repeat the command with the same file and flags within %d days of its first run; nothing counts twice.\n",
 			incomplete.Written, merge.Table.Size().Rows, cause, mergeDays)
 		return exitError(exitUnknown)
 	}
-	advice := "To resume that merge, repeat it with its own file and flags."
+	advice := "To resume that merge within those days, repeat it with its own file and flags."
 	if errors.Is(err, bulk.ErrOldMerge) {
 		advice = "If that merge was interrupted, finish it with the program that began it."
 	} else if !errors.Is(err, bulk.ErrOtherFile) {

@@ -3,9 +3,12 @@ package bulk
 import (
 	"fmt"
 	"maps"
+	"path"
 	"slices"
+	"strings"
 
 	"tally/counter"
+	"tally/internal/encoding/hint"
 )
 
 // OtherKeys, among Keys.Sums, stands for every key that Keys does not name.
@@ -38,23 +41,40 @@ func (k Keys) Check() error {
 // CheckNamed returns an error unless k says how to merge each key of the table. A guess would drop
 // gifts, double votes or reopen a poll, and a second merge could not correct that.
 func (k Keys) CheckNamed(t *Table) error {
-	unnamed := map[string]bool{}
+	special := slices.Concat(slices.Concat(k.Exclusive...), k.IfMissing)
+	absent, unnamed := slices.Clone(special), map[string]bool{}
 	for i := range t.fileRows {
 		switch row := &t.fileRows[i]; {
 		case row.User != "" && k.isIfMissing(row.Key):
 			return fmt.Errorf("%s has %s, but --if-missing is only for counters without contributions; "+
 				"to keep a user's newer contribution, name the key in --exclusive", row.place(), row.what())
-		case !k.isSum(row.Key) && !k.isIfMissing(row.Key) && k.choiceOf(row.Key) == nil:
+		case slices.Contains(special, row.Key):
+			absent = slices.DeleteFunc(absent, func(key string) bool { return key == row.Key })
+		case !slices.Contains(k.Sums, row.Key):
 			unnamed[row.Key] = true
 		}
 	}
-	if len(unnamed) == 0 {
-		return nil
+	others := slices.Sorted(maps.Keys(unnamed))
+	if len(others) == 0 || slices.Contains(k.Sums, OtherKeys) {
+		return checkSpelling(absent, others)
 	}
 	return fmt.Errorf("no flag says how to merge these keys: %s\n"+
 		"Name counts and gifts in --sums, each like or poll in its own --exclusive, and stock, switches and peaks in --if-missing, "+
 		"such as --sums views,gifts --exclusive yes,no --if-missing open. --sums '*' stands for all keys that no other flag names",
-		listNames(slices.Sorted(maps.Keys(unnamed))))
+		listNames(others))
+}
+
+// checkSpelling returns an error if a key that the file lacks may be meant as one that OtherKeys adds.
+func checkSpelling(absent, added []string) error {
+	for _, named := range absent {
+		for _, key := range added {
+			if matches, _ := path.Match(named, key); matches || hint.IsTypo(strings.TrimSpace(named), key) {
+				return fmt.Errorf("the file has no key %s, and --sums '*' would add %s; write each key in full as the file does, or name %[2]s in --sums",
+					hint.Shorten(named), hint.Shorten(key))
+			}
+		}
+	}
+	return nil
 }
 
 func (k Keys) isSum(key string) bool {

@@ -12,10 +12,14 @@ import (
 	"tally/counter"
 )
 
-// MergeMemory is for how long a cluster remembers a merge.
-const MergeMemory = 7 * 24 * time.Hour
-
-const mergesInFlight = 16
+const (
+	// MergeMemory is for how long a merge can be resumed after its first run began.
+	MergeMemory = 7 * 24 * time.Hour
+	// mergeIDMemory is for how long its ID stays taken. A late run is thus refused, instead of adding the
+	// rows whose requests the cluster has forgotten.
+	mergeIDMemory  = 365 * 24 * time.Hour
+	mergesInFlight = 16
+)
 
 // Merge adds a table to what a cluster has, while clients keep counting.
 //

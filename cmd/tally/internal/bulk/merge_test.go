@@ -132,13 +132,39 @@ func TestMergeKeepsDeadlinesAndIsRememberedForAWeek(t *testing.T) {
 	for _, step := range []struct {
 		after        time.Duration
 		views, today int64
-	}{{0, 5, 3}, {90 * time.Minute, 5, 2}, {MergeMemory - 2*time.Hour, 5, 0}, {time.Hour, 10, 3}} {
+	}{{0, 5, 3}, {90 * time.Minute, 5, 2}, {MergeMemory - 2*time.Hour, 5, 0}} {
 		node.Advance(step.after)
 		if _, err := merge.Write(t.Context(), noProgress); err != nil {
 			t.Fatal(err)
 		}
 		wantValue(t, node.Client(), "g", "views", step.views)
 		wantValue(t, node.Client(), "g", "today", step.today)
+	}
+	// Without the IDs of its requests, the merge would add its rows again.
+	for _, after := range []time.Duration{time.Hour, 24 * time.Hour, mergeIDMemory - 9*24*time.Hour} {
+		node.Advance(after)
+		if _, err := merge.Write(t.Context(), noProgress); !errors.Is(err, ErrOtherFile) {
+			t.Errorf("after a further %v: got %v", after, err)
+		}
+		wantValue(t, node.Client(), "g", "views", 5)
+	}
+}
+
+// A misspelled key would leave the real one to '*', which adds it.
+func TestOtherKeysHideNoMisspelledKey(t *testing.T) {
+	table := parse(t, usersHeader+"g,views,,5\ng,peak,,3\ng,stock:a,,7\ng,yes,ann,1\ng,no,bob,1")
+	for _, test := range []struct{ sums, exclusive, ifMissing, want string }{
+		{"*", "yes,no", "peak,open", ""},
+		{"*", "yes,no", "Peak", `"Peak", and --sums '*' would add "peak"`},
+		{"*", "yes,no", "peaks", `"peaks"`},
+		{"*,peak", "yes,no", "peaks", ""},
+		{"*", "yes, no", "peak", `" no"`},
+		{"*", "yes,no", "stock:*", `"stock:*"`},
+	} {
+		keys := Keys{strings.Split(test.sums, ","), [][]string{strings.Split(test.exclusive, ",")}, strings.Split(test.ifMissing, ",")}
+		if err := keys.CheckNamed(table); (err == nil) != (test.want == "") || !strings.Contains(fmt.Sprint(err), test.want) {
+			t.Errorf("%+v: got %v", test, err)
+		}
 	}
 }
 

@@ -16,7 +16,7 @@ const MergeGroup = "tally:merge"
 
 // The errors of a merge whose ID is taken.
 var (
-	ErrOtherFile = errors.New("it names a merge of other rows, or with other flags")
+	ErrOtherFile = errors.New("it names a merge of other rows, or with other flags, or one that began more than 7 days ago")
 	ErrOldMerge  = errors.New("version 0.24.0 or earlier has merged some of these rows under it")
 )
 
@@ -40,7 +40,7 @@ func (m Merge) identity() []counter.Operation {
 	}
 	return []counter.Operation{
 		thisFile: once(MergeGroup, onceID(names...), MergeMemory),
-		anyFile:  once(MergeGroup, onceID(m.ID, "name"), MergeMemory),
+		anyFile:  once(MergeGroup, onceID(m.ID, "name"), mergeIDMemory),
 	}
 }
 

@@ -108,10 +108,11 @@ func once(group, id string, ttl time.Duration) counter.Operation {
 
 // operations returns the batch of a request, and for each operation the index of its row.
 //
-// The first group remembers the request's ID. The other groups record it only for the sake of its event,
-// because a consumer of the change feed sees no events of the groups outside its prefix.
+// The first group remembers the request's ID until the last possible run has ended. The other groups
+// record it only for the sake of its event, because a consumer of the change feed sees no events of the
+// groups outside its prefix.
 func (r *mergeRequest) operations() (operations []counter.Operation, owners []int) {
-	operations, owners = []counter.Operation{once(r.group, r.id, MergeMemory)}, []int{0}
+	operations, owners = []counter.Operation{once(r.group, r.id, MergeMemory+importTimeMax)}, []int{0}
 	var tiebreak int64 // kept small, because each contribution stores it; equal ones are ranked by user
 	for i := range r.rows {
 		row := &r.rows[i]
