@@ -24,10 +24,7 @@ type board struct {
 	id   func(number int) string
 }
 
-const (
-	contributionsPath = "/v1/groups/stream/counters/gifts/contributions"
-	rankingPath       = "/v1/rankings/busiest"
-)
+const rankingPath = "/v1/rankings/busiest"
 
 func shortID(number int) string { return fmt.Sprintf("user:%07d", number) }
 
@@ -36,9 +33,6 @@ func uuid(number int) string {
 	high, low := random.Uint64(), random.Uint64()
 	return fmt.Sprintf("%08x-%04x-%04x-%04x-%012x", high>>32, uint16(high>>16), uint16(high), low>>48, low&(1<<48-1))
 }
-
-// anyID returns the ID of a random entry.
-func (b board) anyID() string { return b.id(rand.IntN(b.size)) }
 
 // fill sends all entries in batches, in no order, as users would. format has the ID and the value
 // of an entry as its arguments. There are no idempotency keys, which would take memory too.

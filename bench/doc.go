@@ -21,6 +21,5 @@
 // driver are the command "surge". The command "room" adds the viewers of crowd.go to them.
 //
 // A new load is a line in works (peers.go) with its request for each system, or a line in
-// redisWorks (redisclients.go), scriptWorks (scripts.go) or rankWorks (ranks.go). It then has all
-// flags of its command.
+// redisWorks (redisclients.go) or scriptWorks (scripts.go). It then has all flags of its command.
 package main

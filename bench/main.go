@@ -25,8 +25,7 @@ type bench struct {
 	works    []string      // empty means all
 	old      string        // a commit; empty means none
 	without  []string      // systems to leave out
-	groups   []int         // group counts for the "filled" benchmark
-	size     int           // number of groups, holds, contributions or counters
+	size     int           // number of groups or contributions
 	viewers  int           // of the benchmark "audience"
 	counters int           // counters per group
 	keep     string        // directory with filled nodes; empty means none
@@ -50,12 +49,8 @@ func main() {
 	redis := b.command("redis", "How many changes do Redis clients make, compared with Redis?", b.redisClients)
 	scripts := b.command("scripts", "How many calls does a rate limiter with a script serve, compared with INCR and with Redis?", b.scripts)
 	failover := b.command("failover", "How long do changes stop when the leader is killed?", b.failover)
-	filled := b.command("filled", "How long does a node with many groups take to start, and how much memory?", b.filled)
 	start := b.command("start", "How long does a node with many groups take to start, compared with an older commit?", b.start)
-	pauses := b.command("pauses", "How long do others wait when many holds, contributions or counters end, are ranked or are measured, and what does a full state take?", b.pauses)
-	ranks := b.command("ranks", "How fast are contributions and rankings, compared with plain counters and a sorted set of Redis?", b.ranks)
 	entries := b.command("entries", "How much memory do contributions and rankings take, compared with a sorted set of Redis?", b.entries)
-	imports := b.command("import", "How long do tally import and tally export take for many likes?", b.imports)
 	audience := b.command("audience", "How current are the numbers of many viewers, and what do they cost, compared with Nchan?", b.audience)
 	history := b.command("history", "What does --history cost, and how fast do consumers read it?", b.history)
 	archive := b.command("archive", "What does --backup-to cost, and how fast is an archive replayed?", b.archive)
@@ -68,16 +63,12 @@ func main() {
 	peers.Flags().StringSliceVar(&b.works, "work", nil, "only these `works`: "+names(works()))
 	redis.Flags().StringSliceVar(&b.works, "work", nil, "only these `works`: "+names(redisWorks()))
 	scripts.Flags().StringSliceVar(&b.works, "work", nil, "only these `works`: "+names(scriptWorks()))
-	pauses.Flags().StringSliceVar(&b.works, "work", nil, "only these `works`: "+names(b.situations()))
-	ranks.Flags().StringSliceVar(&b.works, "work", nil, "only these `works`: "+names(rankWorks()))
 	entries.Flags().StringSliceVar(&b.works, "work", nil, "only these `forms` of IDs: "+names(idForms()))
-	imports.Flags().StringSliceVar(&b.works, "work", nil, "only these `works`: "+names(importWorks()))
-	filled.Flags().IntSliceVar(&b.groups, "groups", []int{100_000, 1_000_000, 5_000_000}, "`numbers` of groups, one after the other")
 	for _, c := range []*cobra.Command{peers, redis, scripts, failover} {
 		c.Flags().DurationVar(&b.SyncDelay, "sync-delay", 0, "make each sync of each system this much slower; needs Linux")
 		c.Flags().DurationVar(&b.RoundTrip, "round-trip", 0, "make a round trip between the nodes of each system this much slower")
 	}
-	for _, c := range []*cobra.Command{peers, redis, scripts, ranks, entries} {
+	for _, c := range []*cobra.Command{peers, redis, scripts, entries} {
 		c.Flags().StringSliceVar(&b.without, "without", nil, "leave out these `systems`: "+strings.Join(optionalSystems(), ", "))
 	}
 	for _, c := range []*cobra.Command{peers, redis, scripts, start, failover} {
@@ -86,21 +77,19 @@ func main() {
 	for _, c := range []*cobra.Command{peers, redis, scripts, start} {
 		c.Flags().StringVar(&b.Profiles, "profile", "", "after each table, write a CPU profile of the leader in one more turn into this `directory`")
 	}
-	for _, c := range []*cobra.Command{start, pauses, ranks, entries, imports} {
-		c.Flags().IntVar(&b.size, "size", 1_000_000, "`number` of groups, holds, contributions or counters")
+	for _, c := range []*cobra.Command{start, entries} {
+		c.Flags().IntVar(&b.size, "size", 1_000_000, "`number` of groups or contributions")
 	}
-	for _, c := range []*cobra.Command{filled, start} {
-		c.Flags().IntVar(&b.counters, "counters", 3, "`number` of counters in each group")
-		c.Flags().StringVar(&b.keep, "keep", "", "`directory` that keeps the filled data, so that later runs are faster")
-	}
-	root.AddCommand(peers, redis, scripts, failover, filled, start, pauses, ranks, entries, imports, audience, history, archive, surgeCommand(), roomCommand(), distanceCommand(),
+	start.Flags().IntVar(&b.counters, "counters", 3, "`number` of counters in each group")
+	start.Flags().StringVar(&b.keep, "keep", "", "`directory` that keeps the filled data, so that later runs are faster")
+	root.AddCommand(peers, redis, scripts, failover, start, entries, audience, history, archive, surgeCommand(), roomCommand(), distanceCommand(),
 		b.quotasCommand(),
 		b.timelineCommand(),
 		b.command("week", "What does an archive with a whole week cost a new leader and a restore?", b.week),
 		b.command("presence", "How many bytes does presence add to the archive?", b.presence),
 		b.command("watch", "How soon do changes reach 10,000 clients, and what do these clients cost?", b.watch),
-		b.command("abuse", "How much do one user and 10,000 broken connections slow down the others?", b.abuse),
 		elsewhere("clients", "How many calls does the Go client make, compared with those of etcd, NATS, PostgreSQL and Redis?"),
+		elsewhere("jobs", "How fast are likes, gifts, holds, leaderboards, watches and imports, compared with Redis?"),
 		elsewhere("keys", "How many writes with idempotency keys and how many reads does Tally serve, compared with Redis?"),
 		elsewhere("javascript", "How many writes does the JavaScript client make in Node.js, compared with ioredis?"),
 		elsewhere("python", "How many writes does Python's AsyncClient make, compared with redis.asyncio?"),

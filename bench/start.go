@@ -12,7 +12,7 @@ import (
 	"tally/internal/launch"
 )
 
-// start is the first part of filled.
+// start measures restarts, and profiles one more if that is wanted.
 func (b *bench) start(ctx context.Context) error {
 	n, err := b.restarts(ctx, b.size)
 	if err != nil || b.Profiles == "" {

@@ -2,6 +2,7 @@
 // own Go client. It also compares a large state with a small one, and measures slow disks:
 //
 //	scripts/bench.sh clients --help
+//	scripts/bench.sh jobs --help
 //	scripts/bench.sh keys --help
 //	scripts/bench.sh large --help
 //	scripts/bench.sh disks --help
@@ -81,7 +82,7 @@ func (b *bench) parse(arguments []string) (measure func(context.Context) error, 
 		return b.python, b.parsePython(arguments[1:])
 	}
 	command := "clients"
-	if len(arguments) > 0 && slices.Contains([]string{"clients", "client", "javascript", "keys", "large"}, arguments[0]) {
+	if len(arguments) > 0 && slices.Contains([]string{"clients", "client", "javascript", "jobs", "keys", "large"}, arguments[0]) {
 		command, arguments = arguments[0], arguments[1:]
 	}
 	flags := flag.NewFlagSet("scripts/bench.sh "+command, flag.ExitOnError)
@@ -93,6 +94,10 @@ func (b *bench) parse(arguments []string) (measure func(context.Context) error, 
 		flags.DurationVar(&b.down, "down", 15*time.Second, "how long a follower is down under load; 0 leaves that out")
 	case "javascript":
 		measure, b.duration = b.javascript, 3*time.Second
+	case "jobs":
+		measure, b.duration = b.jobs, 2*time.Second
+		listFlag(flags, "work", "only these `jobs`", jobNames(), &b.works)
+		flags.IntVar(&b.groups, "groups", 1_000_000, "`number` of groups and of contributors in the large state")
 	case "keys":
 		measure, b.duration = b.keys, 3*time.Second
 		listFlag(flags, "work", "only these `works`", namesOf(keyedWorks()), &b.works)
@@ -114,7 +119,9 @@ func (b *bench) parse(arguments []string) (measure func(context.Context) error, 
 	}
 	flags.IntVar(&b.rounds, "rounds", 3, "`number` of turns of each system")
 	flags.DurationVar(&b.duration, "time", b.duration, "how long a turn takes")
-	flags.StringVar(&b.old, "old", "", "also measure the nodes and the client of an older `commit`, from 0.22.0 on")
+	if command != "jobs" {
+		flags.StringVar(&b.old, "old", "", "also measure the nodes and the client of an older `commit`, from 0.22.0 on")
+	}
 	flags.StringVar(&b.Profiles, "profile", "", "write CPU profiles of Tally's client and nodes into this `directory`")
 	_ = flags.Parse(arguments) // it exits after an error
 	if flags.NArg() > 0 || b.rounds < 1 || b.duration <= 0 || b.groups < 1 || b.down < 0 {

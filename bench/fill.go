@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"text/tabwriter"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -19,37 +18,7 @@ import (
 	"tally/internal/launch"
 )
 
-const (
-	filledBatches = 8 // batches in flight
-	idleTime      = 5 * time.Second
-)
-
-// filledTurn has the results for one number of groups.
-type filledTurn struct {
-	groups         int
-	join, snapshot time.Duration
-	memory         []memory // of the nodes that started and joined
-}
-
-// filled measures nodes with many groups: how long they take to start, to join and to write a
-// snapshot, and their memory.
-func (b *bench) filled(ctx context.Context) error {
-	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "groups\tjoin\tsnapshot\tmemory after start: idle\tpeak\tafter join: idle\tpeak")
-	for _, groups := range b.groups {
-		t, err := b.fillAndRestart(ctx, groups)
-		if err != nil {
-			return fmt.Errorf("%d groups: %w", groups, err)
-		}
-		fmt.Fprintf(table, "%d\t%.2f s\t%.2f s", t.groups, t.join.Seconds(), t.snapshot.Seconds())
-		for _, m := range t.memory {
-			fmt.Fprintf(table, "\t%d MB\t%d MB", m.idle>>20, m.peak>>20)
-		}
-		fmt.Fprintln(table)
-	}
-	fmt.Println()
-	return table.Flush()
-}
+const filledBatches = 8 // batches in flight
 
 // provide fills a node's data directory, reusing data kept from an earlier run if possible. It
 // leaves the node stopped.
@@ -69,46 +38,6 @@ func (b *bench) provide(ctx context.Context, n *launch.Node, groups int) error {
 		return err
 	}
 	return os.CopyFS(kept, os.DirFS(n.DataDir))
-}
-
-// fillAndRestart fills a node, kills it, starts it again, and lets a second node join.
-func (b *bench) fillAndRestart(ctx context.Context, groups int) (t filledTurn, err error) {
-	t.groups = groups
-	first, err := b.restarts(ctx, groups)
-	if err != nil {
-		return t, err
-	}
-	// With these flags, the node writes a snapshot soon after its start.
-	first.Command = append(first.Command, "--snapshot-threshold", "1", "--snapshot-interval", "2s")
-	if _, err := startReady(ctx, first); err != nil {
-		return t, err
-	}
-	if t.snapshot, err = snapshotTime(ctx, first); err != nil {
-		return t, err
-	}
-	if err := t.addMemory(ctx, first); err != nil {
-		return t, err
-	}
-	second, err := b.joiner(first)
-	if err != nil {
-		return t, err
-	}
-	if t.join, err = startReady(ctx, second); err != nil {
-		return t, err
-	}
-	return t, errors.Join(t.addMemory(ctx, second), first.Kill(), second.Kill())
-}
-
-// joiner returns a node that is configured to join member's cluster.
-func (b *bench) joiner(member *launch.Node) (*launch.Node, error) {
-	n, err := b.single(b.program)
-	if err != nil {
-		return nil, err
-	}
-	n.ID = "n2"
-	n.Command = []string{b.program, "--log-level", "warn", "--node-id", n.ID, "--data-dir", filepath.Join(filepath.Dir(n.DataDir), n.ID),
-		"--http-addr", n.HTTPAddr, "--peer-addr", n.PeerAddr, "--join", member.PeerAddr}
-	return n, nil
 }
 
 // startReady starts a node and returns how long it took to be ready for clients.
@@ -167,25 +96,6 @@ func awaitShortLog(ctx context.Context, n *launch.Node) error {
 	}
 }
 
-// snapshotTime waits until a node has written a snapshot since its start, and returns how long that
-// took.
-func snapshotTime(ctx context.Context, n *launch.Node) (time.Duration, error) {
-	const name = "tally_fsm_snapshot_persist_seconds"
-	for {
-		count, err := metric(ctx, n, name+"_count")
-		if err != nil {
-			return 0, err
-		}
-		if count > 0 {
-			seconds, err := metric(ctx, n, name+"_sum")
-			return time.Duration(seconds / count * float64(time.Second)), err
-		}
-		if err := rig.Sleep(ctx, startInterval); err != nil {
-			return 0, err
-		}
-	}
-}
-
 // metric reads a metric without labels.
 func metric(ctx context.Context, n *launch.Node, name string) (value float64, err error) {
 	text, err := rig.Get(ctx, n.URL()+"/metrics")
@@ -197,16 +107,6 @@ func metric(ctx context.Context, n *launch.Node, name string) (value float64, er
 
 // memory holds the idle and peak resident memory of a process, in bytes.
 type memory struct{ idle, peak int64 }
-
-// addMemory waits until the node has been idle for a while, and records its memory.
-func (t *filledTurn) addMemory(ctx context.Context, n *launch.Node) error {
-	if err := rig.Sleep(ctx, idleTime); err != nil {
-		return err
-	}
-	m, err := memoryOf(n)
-	t.memory = append(t.memory, m)
-	return err
-}
 
 // memoryOf reads a node's memory usage from /proc. It works only on Linux.
 func memoryOf(n *launch.Node) (m memory, err error) {
