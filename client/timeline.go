@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"errors"
 	"math/big"
@@ -65,7 +64,7 @@ func decodeTimeline(body []byte, group string) (counter.Timeline, error) {
 		StepMs      int64                      `json:"stepMs"`
 		Counters    map[string]counterTimeline `json:"counters"`
 		ChangeCount int64                      `json:"changeCount"`
-		Changes     []jsontext.Value           `json:"changes"`
+		Changes     []event                    `json:"changes"`
 	}
 	if err := json.Unmarshal(body, &content); err != nil {
 		return counter.Timeline{}, err
@@ -87,9 +86,9 @@ func decodeTimeline(body []byte, group string) (counter.Timeline, error) {
 		}
 		t.Counters[key] = one
 	}
-	for _, raw := range content.Changes {
+	for i := range content.Changes {
 		var e Event
-		if err := e.decode(raw); err != nil {
+		if err := e.decode(&content.Changes[i]); err != nil {
 			return counter.Timeline{}, err
 		}
 		t.Changes = append(t.Changes, e.Event)
