@@ -36,7 +36,7 @@ func timeOnce(ctx context.Context, count int, call func(context.Context) error) 
 }
 
 func (r *room) runTally(ctx context.Context, arguments ...string) error {
-	_, err := rig.Execute(ctx, r.program, append(arguments, "--endpoints", strings.Join(r.tally.tally.URLs, ","))...)
+	_, err := rig.Execute(ctx, append([]string{r.program, "--endpoints", strings.Join(r.tally.tally.URLs, ",")}, arguments...)...)
 	return err
 }
 
