@@ -68,7 +68,7 @@ func (p *program) mergeFailed(ctx context.Context, merge bulk.Merge, err error) 
 			incomplete.Written, merge.Table.Size().Rows, cause, mergeDays)
 		return exitError(exitUnknown)
 	}
-	advice := "To resume that merge within those days, repeat it with its own file and flags."
+	advice := "To resume that merge within 7 days of its first run, repeat it with its own file and flags."
 	if errors.Is(err, bulk.ErrOldMerge) {
 		advice = "If that merge was interrupted, finish it with the program that began it."
 	} else if !errors.Is(err, bulk.ErrOtherFile) {

@@ -142,6 +142,11 @@ func (in *jsonReader) read(line string, r *record) error {
 		return notOneObject
 	}
 	if in.table.options.Layout != nil { // a missing field is like an empty cell
+		for i, c := range in.table.options.columns {
+			if !r.has[i] {
+				r.labels = append(r.labels, Label{Column: c.name})
+			}
+		}
 		return nil
 	}
 	for i, c := range fixedColumns {

@@ -50,6 +50,14 @@ func TestRowsWithTotalsAreNotAddedUp(t *testing.T) {
 	}
 }
 
+func TestSkipTakesAMissingFieldForAnEmptyOne(t *testing.T) {
+	options := Options{Layout: layoutOf(t, false, "{Area}", "votes=Votes"), Skip: []Label{{Column: "Area"}}}
+	table, err := Parse([]byte(`[{"Votes":3},{"Area":"North","Votes":3}]`), now, options)
+	if err != nil || describe(table.rows) != "North|votes|3|" {
+		t.Errorf("got %+v, %v", table, err)
+	}
+}
+
 // Among thousands of items, some shelves and some buyers have the sum of the others by chance.
 func TestChanceIsNoTotal(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 0))
