@@ -101,7 +101,7 @@ func (in *jsonReader) checkFound() error {
 	if len(missing) == 0 || len(present) == 0 || options.Layout == nil && len(in.ignored) == 0 {
 		return nil
 	}
-	advice := "In --group, --counter and --user-column, name the fields as the file does."
+	advice := "In --group, --counter and --user-column, name the fields as the file does. If the rows are in a nested array, save only that array."
 	if options.Layout == nil {
 		advice = "Rename the fields. If the file has a field for each count, name the fields like this: " + layoutExample
 	}
@@ -178,6 +178,8 @@ func (in *jsonReader) readField(column int, r *record) error {
 		r.cells[column] = token.String() // of a number, the digits as they are written
 		if kind == '0' && c.hasNames {
 			in.table.checkFormatted(r.cells[column], r.position)
+		} else if kind == '0' && ambiguousNumber.MatchString(r.cells[column]) {
+			r.cells[column] += "0" // in JSON, 2.000 is 2
 		}
 	case kind != 'n' && c == fixedColumns[userColumn]:
 		return errors.New(`the field "user" must be a string or a number; to ignore it, pass --contributions=false`)

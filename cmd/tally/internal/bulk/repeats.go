@@ -35,7 +35,8 @@ func (t *Table) combine(rows []Row) []Row {
 			t.problems.addf(&row, "%s is also in %s; pass --add-up, and name the key in --sums to sum such rows, or in --exclusive to count them once",
 				row.what(), first.place())
 		case !t.options.AddUp:
-			t.problems.addf(&row, "%s is also in %s; pass --add-up to sum such rows, or leave some out with --skip 'COLUMN=TEXT'", row.what(), first.place())
+			t.problems.addf(&row, "%s is also in %s; pass --add-up to sum such rows, or leave some out with --skip 'COLUMN=TEXT'; "+
+				"if a column says whose counts they are, name it in --user-column", row.what(), first.place())
 		case !given && hasUsers && !t.options.Totals: // probably the NULLs of deleted accounts
 			t.problems.addf(&row, "the user is empty here and in %s, so the sum of these rows would replace the total of %s; "+
 				"name the users, or pass --totals if the rows are totals", first.place(), row.what())

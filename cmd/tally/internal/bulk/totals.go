@@ -58,6 +58,7 @@ func (t *Table) checkSkipped() error {
 type labelIndex struct {
 	numbers map[Label]int32
 	labels  []Label
+	named   []bool // whether the label is called a total
 	ofLine  [][]int32
 }
 
@@ -70,7 +71,7 @@ func (x *labelIndex) add(r *record, options *Options) {
 		number, known := x.numbers[l]
 		if !known {
 			number = int32(len(x.labels))
-			x.numbers[l], x.labels = number, append(x.labels, l)
+			x.numbers[l], x.labels, x.named = number, append(x.labels, l), append(x.named, likeTotal.MatchString(l.Text))
 		}
 		numbers = append(numbers, number)
 	}
@@ -92,15 +93,17 @@ func (p rowSum) isTotalIn(all rowSum) bool {
 
 // checkTotals returns an error if one label marks the totals of most counters that have it. Small or round
 // counts look like totals by chance, as 2, 2 and 4 do, and that happens more often in a large file. So the
-// label needs several such counters, or one with a sum that is too exact to be chance.
+// label needs several such counters, or one with a sum that is too exact to be chance. If the label is
+// called a total, it is enough that its rows are not below the average.
 func (x *labelIndex) checkTotals(sorted []Row) error {
 	present, matched, counters := make([]int, len(x.labels)), make([]int, len(x.labels)), 0
 	precision := make([]int64, len(x.labels)) // the largest total, in units of its rows' common divisor
 	for rows := range runs(sorted, sameCounter) {
-		if len(rows) < 3 {
+		if len(rows) == 1 {
 			continue
+		} else if len(rows) > 2 {
+			counters++
 		}
-		counters++
 		all, marked, unit := rowSum{}, map[int32]rowSum{}, int64(0)
 		for _, row := range rows {
 			all = rowSum{all.sum + row.Value, all.rows + 1}
@@ -112,10 +115,11 @@ func (x *labelIndex) checkTotals(sorted []Row) error {
 			}
 		}
 		for number, p := range marked {
-			if p.sum == 0 && all.sum == 0 { // it says nothing
+			named := x.named[number]
+			if p.sum == 0 && all.sum == 0 || len(rows) == 2 && !named { // it says nothing
 				continue
 			}
-			if present[number]++; p.isTotalIn(all) {
+			if present[number]++; named && p.rows < all.rows && p.sum*all.rows >= all.sum*p.rows || p.isTotalIn(all) {
 				matched[number]++
 				precision[number] = max(precision[number], p.sum/unit, -p.sum/unit)
 			}
@@ -123,7 +127,7 @@ func (x *labelIndex) checkTotals(sorted []Row) error {
 	}
 	best := -1
 	for number, n := range matched {
-		if 4*n > 3*present[number] && (n >= max(2, min(10, counters/10)) || precision[number] >= 100*int64(counters)) &&
+		if 4*n > 3*present[number] && (x.named[number] || n >= max(2, min(10, counters/10)) || precision[number] >= 100*int64(counters)) &&
 			(best < 0 || n > matched[best] || n == matched[best] && x.labels[best].Text == "") {
 			best = number
 		}
@@ -140,8 +144,8 @@ func (x *labelIndex) checkTotals(sorted []Row) error {
 type columnSum struct {
 	sum, largest float64
 	rows         int
-	label        Label    // of the largest row
-	at           position // of the largest row
+	row          Row   // the largest
+	label        Label // of that row
 }
 
 // sumName names a columnSum. The key is "" if all rows are in one group.
@@ -153,7 +157,7 @@ type sumName struct {
 // columnSumsMax limits the memory for a file with very many keys.
 const columnSumsMax = 1000
 
-var likeTotal = regexp.MustCompile(`(?i)^(grand )?totals?:?$`)
+var likeTotal = regexp.MustCompile(`(?i)(^| )(sub-?)?totals?:?$`)
 
 // addToSum records a count of a Layout, for noteTotals.
 func (t *Table) addToSum(c counterColumn, r *record, row *Row) {
@@ -169,23 +173,27 @@ func (t *Table) addToSum(c counterColumn, r *record, row *Row) {
 		return
 	}
 	if value := float64(row.Value); value > s.largest {
-		s.largest, s.label, s.at = value, Label{l.columns[telling].name, r.cells[telling]}, row.position
+		s.largest, s.label, s.row = value, Label{l.columns[telling].name, r.cells[telling]}, *row
 	}
 	s.sum, s.rows = s.sum+float64(row.Value), s.rows+1
 	t.sums[name] = s
 }
 
 // noteTotals tells the user of a row that is about the sum of all others, or that is called a total.
-// Such a row has counters of its own, so it makes no other value wrong.
+// A row that is added to others gets no note, because its label would leave those out too.
 func (t *Table) noteTotals() {
 	var first columnSum
 	for _, s := range t.sums {
 		isSum := s.rows > 2 && math.Abs(s.sum-2*s.largest) < s.largest/20
-		if (isSum || likeTotal.MatchString(s.label.Text)) && (first.rows == 0 || cmp.Or(s.at.Line-first.at.Line, strings.Compare(s.label.Column, first.label.Column)) < 0) {
+		if (isSum || likeTotal.MatchString(s.label.Text)) && (first.rows == 0 || cmp.Or(s.row.Line-first.row.Line, strings.Compare(s.label.Column, first.label.Column)) < 0) {
 			first = s
 		}
 	}
-	if first.rows > 0 {
-		t.notef("%s looks like the total of the other rows; it is imported like them, so pass %s if it should have no counters", first.at.text(), first.label.flag())
+	repeats := func(r Row) bool {
+		return sameCounter(&r, &first.row) && r.User == first.row.User && r.Line != first.row.Line
+	}
+	if first.rows > 0 && !slices.ContainsFunc(t.rows, repeats) {
+		t.notef("%s looks like the total of the other rows; it is imported like them, so pass %s if it should have no counters; "+
+			"to remove it after the import, use \"tally delete\", or \"tally withdraw\" for a user", first.row.place(), first.label.flag())
 	}
 }

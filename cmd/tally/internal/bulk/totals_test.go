@@ -26,6 +26,10 @@ func TestRowsWithTotalsAreNotAddedUp(t *testing.T) {
 		{header + votes + "a,milk,310\nb,milk,207\nAll,milk,517", "", "pass --skip 'Area=All'"},
 		{header + "a,tea,2000\nb,tea,3000\nc,tea,5000", "", "poll|tea|10000|"},
 		{header + "a,tea,517\nb,tea,0\nc,tea,517", "", "poll|tea|1034|"},
+		{header + "n,tea,6\ns,tea,4\nTotal,tea,11", "", "pass --skip 'Area=Total'"},
+		{header + "n,tea,3\nSubtotal,tea,3", "", "pass --skip 'Area=Subtotal'"},
+		{header + "n,tea,3\nn,tea,4\nn total,tea,7\ns,tea,1\ns total,tea,1", "", "pass --skip 'Area=n total'"},
+		{header + "Esso,tea,6\nShell,tea,9\nTotal,tea,4\nTotal,milk,4\nTotal,milk,5", "", "poll|milk|9|\npoll|tea|19|"},
 		{header + votes + "Source: the office", "Area=Source: the office", sums},
 		{header + votes, "Area=Gesamt", "--skip 'Area=Gesamt' matches no row"},
 		{header + "a,tea,2\nb,tea,2\nc,tea,4", "", "poll|tea|8|"},
@@ -47,6 +51,27 @@ func TestRowsWithTotalsAreNotAddedUp(t *testing.T) {
 				t.Errorf("%q with %q: got %+v, %v", text, test.skip, table, err)
 			}
 		}
+	}
+}
+
+func TestTotalIsNoContributor(t *testing.T) {
+	layout, err := ParseLayout("{Game}", []string{"score=Points"}, "Player")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for last, want := range map[string]string{"Total,120": "pass --skip 'Player=Total'", "Total,20": "<nil>", "Eve,120": "<nil>"} {
+		_, err := Parse([]byte("Game,Player,Points\nq,Ann,50\nq,Bob,70\nq,"+last), now, Options{Layout: layout})
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v", last, err)
+		}
+	}
+}
+
+// The flag in such a note would leave out all three shelves.
+func TestPartOfASumGetsNoNote(t *testing.T) {
+	options := Options{Layout: layoutOf(t, false, "{SKU}", "left=Pieces"), AddUp: true}
+	if table, err := Parse([]byte("SKU,Shelf,Pieces\nA,n,2\nA,s,2\nA,w,4"), now, options); err != nil || table.Notes != nil {
+		t.Errorf("got %+v, %v", table, err)
 	}
 }
 
