@@ -16,7 +16,7 @@ func (b *bench) etcd(ctx context.Context) (*target, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &target{System: rig.System{Name: "etcd", Nodes: nodes, Reference: true}}
+	s := &target{Name: "etcd", Nodes: nodes, Reference: true}
 	s.requests = map[string]request{"increase": overGRPC("Put", putMessage), "read": overGRPC("Range", rangeMessage)}
 	s.leader = func(ctx context.Context) (int, error) { return rig.EtcdLeader(ctx, nodes) }
 	return s, s.await(ctx, nodes...)

@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"tally/bench/internal/rig"
 	"tally/internal/launch"
 )
 
@@ -33,7 +32,7 @@ func (b *bench) redis(ctx context.Context) (*target, error) {
 		return nil, err
 	}
 	s := &target{
-		System: rig.System{Name: "redis, one node", Nodes: nodes},
+		Name: "redis, one node", Nodes: nodes,
 		leader: func(context.Context) (int, error) { return 0, nil },
 		requests: map[string]request{"increase": func(connections int, addrs ...string) sender {
 			return over(addrs, connections, func(number int) []byte {

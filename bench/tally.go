@@ -63,7 +63,7 @@ func (b *bench) tally(ctx context.Context, name, program string, flags ...string
 	if err != nil {
 		return nil, err
 	}
-	s := &target{System: rig.System{Name: name, Nodes: cluster.Nodes}, leader: cluster.Leader, requests: tallyRequests()}
+	s := &target{Name: name, Nodes: cluster.Nodes, leader: cluster.Leader, requests: tallyRequests()}
 	return s, s.await(ctx, s.Nodes...)
 }
 

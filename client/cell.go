@@ -76,9 +76,9 @@ func (c *cell) applied(places []int, value int64) {
 		}
 		return
 	}
-	for i := len(places) - 1; i >= 0; i-- {
-		delta := c.places[places[i]]
-		c.places[places[i]] = value
+	for _, place := range slices.Backward(places) {
+		delta := c.places[place]
+		c.places[place] = value
 		value -= delta
 	}
 }

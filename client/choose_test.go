@@ -36,9 +36,9 @@ func TestChooseEndpoints(t *testing.T) {
 }
 
 func TestChooseCluster(t *testing.T) {
-	ready := readiness{origin: origin{id: "home"}, status: http.StatusOK}
-	leaderless := readiness{origin: origin{id: "home"}, status: http.StatusServiceUnavailable}
-	other := readiness{origin: origin{id: "other"}, status: http.StatusMisdirectedRequest, foreign: true}
+	ready := readiness{id: "home", status: http.StatusOK}
+	leaderless := readiness{id: "home", status: http.StatusServiceUnavailable}
+	other := readiness{id: "other", status: http.StatusMisdirectedRequest, foreign: true}
 	// The rival is at the first of two configured endpoints. A missing answer means silence.
 	for name, test := range map[string]struct {
 		second, member readiness

@@ -61,7 +61,7 @@ type endpoints struct {
 // newEndpoints parses the configured endpoints. scheme is the default URL scheme. hasToken says
 // whether the client has a token.
 func newEndpoints(list []string, scheme string, hasToken bool) (*endpoints, error) {
-	e := &endpoints{secure: true, hidden: hasToken, view: view{next: rand.IntN(len(list))}, changed: make(chan struct{})}
+	e := &endpoints{secure: true, hidden: hasToken, next: rand.IntN(len(list)), changed: make(chan struct{})}
 	for _, text := range list {
 		u, err := parseEndpoint(text, scheme)
 		if err != nil {

@@ -104,7 +104,7 @@ func TestContributionsOfFollowsTheCursor(t *testing.T) {
 		for i := range int64(250) {
 			group := fmt.Sprintf("g%03d", i)
 			operations = append(operations, counter.Operation{Kind: counter.Contribute, Group: group, Contributor: "ann", Counters: []counter.Counter{{Key: "k", Value: i + 1}}})
-			want = append(want, client.UserContribution{Group: group, Contribution: counter.Contribution{Key: "k", Value: i + 1, Counter: i + 1, Contributors: 1}})
+			want = append(want, client.UserContribution{Group: group, Key: "k", Value: i + 1, Counter: i + 1, Contributors: 1})
 		}
 		got(c.Batch(t.Context(), operations))(t)
 		wantEqual(t, contributionsOf(t, c, "ann"), want)

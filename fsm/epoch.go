@@ -3,6 +3,7 @@ package fsm
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 	"sort"
 
 	"github.com/cespare/xxhash/v2"
@@ -120,11 +121,11 @@ func (m *Machine) EpochOf(revision uint64) uint32 {
 func (m *Machine) EpochEnd(tag uint32) (end uint64, known bool) {
 	list := m.sharedEpochs()
 	end = math.MaxUint64
-	for i := len(list) - 1; i >= 0; i-- {
-		if list[i].tag == tag {
+	for _, l := range slices.Backward(list) {
+		if l.tag == tag {
 			return end, true
 		}
-		end = list[i].after
+		end = l.after
 	}
 	return 0, false
 }

@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"math"
+	"slices"
 
 	"tally/counter"
 	"tally/fsm/internal/sorted"
@@ -124,8 +125,8 @@ func (t *ids) extend(id groupID, deadlineMs int64) {
 // rollBack undoes the calls of extend since the last call of keep.
 func (t *ids) rollBack() {
 	var b keyBuffer
-	for i := len(t.undo) - 1; i >= 0; i-- {
-		t.record(b.id(t.undo[i].groupID, LawsLevel), t.undo[i].deadlineMs)
+	for _, v := range slices.Backward(t.undo) {
+		t.record(b.id(v.groupID, LawsLevel), v.deadlineMs)
 	}
 	t.keep()
 }

@@ -58,7 +58,7 @@ func (a *Applied) replayed() bool {
 }
 
 func newState(limits idempotencyLimits) *state {
-	return &state{header: header{level: 1}, groups: groups.NewStore(), idempotency: newIdempotency(limits), ids: newIDs(),
+	return &state{level: 1, groups: groups.NewStore(), idempotency: newIdempotency(limits), ids: newIDs(),
 		holds: newLedger(false), contributions: newLedger(true), contributorsMax: counter.ContributorsMax}
 }
 

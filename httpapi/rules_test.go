@@ -127,7 +127,7 @@ func attempts() map[string][]string {
 		original + "get_group_counter":    {`{"GroupId":"{group}"}`},
 		original + "delete_group_counter": {`{"GroupId":"{group}"}`},
 	}
-	for _, path := range strings.Fields("/ /v1/socket /livez /readyz /readyz/writes /metrics /openapi.yaml /tally.js /console /console/ /console/{file} /console/sdk/{file} /console/sdk/{folder}/{file}") {
+	for path := range strings.FieldsSeq("/ /v1/socket /livez /readyz /readyz/writes /metrics /openapi.yaml /tally.js /console /console/ /console/{file} /console/sdk/{file} /console/sdk/{folder}/{file}") {
 		all["GET "+path] = plain
 	}
 	return all

@@ -62,7 +62,7 @@ Web pages from localhost may call the nodes.`,
 			defer stop()
 		}
 		return demo.Run(ctx, demo.Options{
-			Config:    demo.Config{HTTPPort: flags.port},
+			HTTPPort:  flags.port,
 			PerSecond: flags.rate,
 			Duration:  flags.duration,
 			Keys:      !flags.noKeys && isTerminal(p.Stdin) && isTerminal(p.Stdout),

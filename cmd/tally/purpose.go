@@ -58,28 +58,29 @@ func explainPurpose(c *cobra.Command, args []string, err error) error {
 	if !ok {
 		return nil
 	}
-	command := c.CommandPath()
+	var command strings.Builder
+	command.WriteString(c.CommandPath())
 	for _, arg := range args {
 		if arg != "-" {
 			arg = shellWord(arg)
 		}
-		command += " " + arg
+		command.WriteString(" " + arg)
 	}
 	c.LocalFlags().VisitAll(func(flag *pflag.Flag) {
 		switch {
 		case !flag.Changed || flag.Name == "replace" || flag.Name == "copy":
 		case flag.Value.String() == flag.NoOptDefVal:
-			command += " --" + flag.Name
+			command.WriteString(" --" + flag.Name)
 		default:
-			command += " --" + flag.Name + "=" + shellWord(flag.Value.String())
+			command.WriteString(" --" + flag.Name + "=" + shellWord(flag.Value.String()))
 		}
 	})
 	var text strings.Builder
 	for _, ids := range doubt.Choices {
 		fmt.Fprintf(&text, "To take the place of cluster %s, whose nodes then never serve again:\n  %s --replace=%s\n",
-			strings.Join(ids, " and "), command, strings.Join(ids, ","))
+			strings.Join(ids, " and "), command.String(), strings.Join(ids, ","))
 	}
-	return usagef("%s Nothing was changed.\n%sTo make a copy, which stops no cluster:\n  %s --copy", doubt.Problem, text.String(), command)
+	return usagef("%s Nothing was changed.\n%sTo make a copy, which stops no cluster:\n  %s --copy", doubt.Problem, text.String(), command.String())
 }
 
 func replacesRow(ids []string) []string {

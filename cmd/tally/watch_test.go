@@ -11,7 +11,7 @@ import (
 func TestFirstBatchAfterNowHasCursors(t *testing.T) {
 	batch := func(yield func(client.Event, error) bool) {
 		for _, cursor := range []string{"", "", "13-5b1c22d9"} {
-			if !yield(client.Event{Event: counter.Event{Revision: 13}, Cursor: cursor}, nil) {
+			if !yield(client.Event{Revision: 13, Cursor: cursor}, nil) {
 				return
 			}
 		}
@@ -35,8 +35,8 @@ func TestCursorsWithinABatchAreRecent(t *testing.T) {
 		"Aw-opaque":    "previous+1", // of several groups
 	} {
 		batch := func(yield func(client.Event, error) bool) {
-			_ = yield(client.Event{Event: counter.Event{Revision: 900}}, nil) &&
-				yield(client.Event{Event: counter.Event{Revision: 900}, Cursor: final}, nil)
+			_ = yield(client.Event{Revision: 900}, nil) &&
+				yield(client.Event{Revision: 900, Cursor: final}, nil)
 		}
 		for e, err := range withCursors(batch, "previous", 0) {
 			if err != nil || e.Cursor != want {
@@ -51,8 +51,8 @@ func TestCursorsWithinABatchAreRecent(t *testing.T) {
 // Another node may still have all events, so a count would skip the wrong ones there.
 func TestEventsBeforeAResetAreNotCounted(t *testing.T) {
 	message := func(yield func(client.Event, error) bool) {
-		_ = yield(client.Event{Event: counter.Event{Group: "a", Revision: 59}}, nil) &&
-			yield(client.Event{Event: counter.Event{Group: "b", Revision: 60}, Reset: &counter.Reading{}, Cursor: "next"}, nil)
+		_ = yield(client.Event{Group: "a", Revision: 59}, nil) &&
+			yield(client.Event{Group: "b", Revision: 60, Reset: &counter.Reading{}, Cursor: "next"}, nil)
 	}
 	for _, skip := range []int{0, 1} {
 		var got []string

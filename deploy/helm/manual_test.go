@@ -77,7 +77,7 @@ func TestManual(t *testing.T) {
 		{"Secret without the key of the CA", (*operator).loseKeyOfCA},
 	} {
 		passed := t.Run(test.name, func(t *testing.T) {
-			o := &operator{installation: installation{T: t, kubelet: c.kubelet}}
+			o := &operator{T: t, kubelet: c.kubelet}
 			o.restartClients()
 			test.do(o)
 			if now := o.settle(3, 0); !maps.Equal(now, members) {
@@ -211,8 +211,8 @@ func (o *operator) finishRotation(flags string) {
 	o.Helper()
 	rotated := o.credentials()
 	o.follow(endRotation)
-	revisions := strings.Fields(run(o.T, "kubectl", "get", "secret", "--selector", "owner=helm", "-o", "jsonpath={.items[*].metadata.labels.version}"))
-	for _, revision := range revisions {
+	revisions := strings.FieldsSeq(run(o.T, "kubectl", "get", "secret", "--selector", "owner=helm", "-o", "jsonpath={.items[*].metadata.labels.version}"))
+	for revision := range revisions {
 		run(o.T, "helm", "rollback", "tally", revision)
 		o.expectCredentials(rotated)
 	}

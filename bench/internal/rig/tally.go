@@ -36,7 +36,7 @@ func (r *Rig) StartTally(ctx context.Context, config TallyConfig) (*Tally, error
 	if err != nil {
 		return nil, err
 	}
-	t := &Tally{System: System{Nodes: nodes}, transport: &http.Transport{DisableKeepAlives: true}}
+	t := &Tally{Nodes: nodes, transport: &http.Transport{DisableKeepAlives: true}}
 	peers, err := r.peerAddrs(ctx, nodes)
 	if err := errors.Join(err, t.secure(config)); err != nil {
 		return nil, err

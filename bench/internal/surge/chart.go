@@ -113,14 +113,14 @@ func (c *chart) drawCurve(number int, one curve) {
 	colors := []string{"#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#555"}
 	dashes := []string{"none", "7 3", "2 3"}
 	color := colors[number%len(colors)]
-	path := ""
+	var path strings.Builder
 	for _, p := range one.points {
 		x, y := c.place(p)
-		path += fmt.Sprintf(" %d,%d", x, y)
+		path.WriteString(fmt.Sprintf(" %d,%d", x, y))
 		c.add(`<circle cx="%d" cy="%d" r="3" fill="%s"/>`, x, y, color)
 	}
 	x, y := plotRight+15, plotTop+number*legendLine // of its line in the legend
 	c.add(`<path d="M%s M%d,%dh24" fill="none" stroke="%s" stroke-width="2" stroke-dasharray="%s"/>`,
-		path, x, y, color, dashes[number%len(dashes)])
+		path.String(), x, y, color, dashes[number%len(dashes)])
 	c.text(x+30, y+4, "start", one.label)
 }

@@ -142,7 +142,7 @@ func (r *run) growRoom(ctx context.Context, s subject, subscribe Subscribe, conf
 		carried := false
 		for number := range r.Rounds {
 			name := fmt.Sprintf("%s-%d-%d", s.name, viewers, number+1)
-			one := roomRound{trial: trial{run: r, subject: s, name: name, plan: roomPlan(viewers, config.Every, s.length)}}
+			one := roomRound{run: r, subject: s, name: name, plan: roomPlan(viewers, config.Every, s.length)}
 			err := one.withCluster(ctx, func(c *cluster, callers offer.Callers) error { return one.observe(ctx, c, callers, subscribe) })
 			if err := errors.Join(err, r.keep(name, "timeline.txt", timeline(one.plan, one.seen.Slots))); err != nil {
 				return err

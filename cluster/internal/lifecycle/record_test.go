@@ -25,8 +25,8 @@ func TestFirstDecisionAfterAnUpgrade(t *testing.T) {
 		// The node is the only member of a restored cluster. Its --join names a cluster that makes a claim of 0.24.0.
 		now := time.Unix(1_800_000_000, 0)
 		f := lifecycle.Facts{
-			Intent:  lifecycle.Intent{ID: "n1", PeerAddr: "n1:1", Join: []string{"n2:1"}},
-			Local:   lifecycle.Local{ClusterID: "own", LastIndex: 1 << 50, Known: []string{"n1"}, Servers: []raft.Server{{ID: "n1", Address: c.address}}},
+			ID: "n1", PeerAddr: "n1:1", Join: []string{"n2:1"},
+			ClusterID: "own", LastIndex: 1 << 50, Known: []string{"n1"}, Servers: []raft.Server{{ID: "n1", Address: c.address}},
 			Started: now, Now: now,
 		}
 		state := lifecycle.State{Record: lifecycle.FirstRecord(f, c.earlier)}

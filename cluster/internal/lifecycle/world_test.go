@@ -193,10 +193,9 @@ func (w *world) count(i int) (members int) {
 
 func (w *world) facts(i int) lifecycle.Facts {
 	m := &w.machines[i]
-	f := lifecycle.Facts{Intent: m.intent(), Started: m.started, Now: w.now, Local: lifecycle.Local{
+	f := lifecycle.Facts{Intent: m.intent(), Started: m.started, Now: w.now,
 		ClusterID: clusterIDs[m.cluster], Incarnation: m.incarnation, LastTerm: 1, LastIndex: m.index,
-		Servers: m.servers, Known: m.known, SetAside: m.setAside && m.cluster == 0,
-	}}
+		Servers: m.servers, Known: m.known, SetAside: m.setAside && m.cluster == 0}
 	if m.leader >= 0 {
 		f.Leader = w.machines[m.leader].id
 	}

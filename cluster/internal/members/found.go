@@ -150,7 +150,7 @@ func (l *Life) installBackup(machine *fsm.Machine, voters raft.Configuration) er
 		return raft.ErrRaftShutdown
 	}
 	return l.Install(&raft.InstallSnapshotRequest{
-		RPCHeader:       raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
+		ProtocolVersion: raft.ProtocolVersionMax,
 		SnapshotVersion: raft.SnapshotVersionMax,
 		Term:            max(term, l.Raft.CurrentTerm()),
 		LastLogIndex:    index, LastLogTerm: term,

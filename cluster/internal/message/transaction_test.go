@@ -10,7 +10,7 @@ import (
 
 func FuzzDecodeTransaction(f *testing.F) {
 	full := &draft.Transaction{
-		Caller: counter.Caller{User: "ann", Limited: true}, RequestID: "r", IdempotencyKey: "k", Request: counter.Digest{1},
+		User: "ann", Limited: true, RequestID: "r", IdempotencyKey: "k", Request: counter.Digest{1},
 		Watched: []draft.Watch{{Group: "g", ModRevision: 7}}, WatchedAt: 9, Program: []byte("p"),
 	}
 	if got, err := DecodeTransaction(AppendTransaction(nil, full)); err != nil || !reflect.DeepEqual(got, full) {

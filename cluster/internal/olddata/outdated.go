@@ -167,7 +167,7 @@ func Open(store *storage.Store, raft *raftnode.Node, identity *Identity, fatal f
 	if err := checkLastTerm(store.Log, raft.ID, found.Term); err != nil {
 		return nil, err
 	}
-	records.raise(raft.ID, Record{Progress: peer.Progress{StartID: found.StartID, Starts: found.Starts}})
+	records.raise(raft.ID, Record{StartID: found.StartID, Starts: found.Starts})
 	return &Check{fatal: fatal, raft: raft, identity: identity, records: records, Found: found}, records.save(0)
 }
 
@@ -331,7 +331,7 @@ func (d *Check) CheckLeader(applied, term uint64, leader message.NodeInfo) {
 // until a snapshot of the leader replaces these entries.
 func (d *Check) reportLoss(from, applied uint64) error {
 	id := d.raft.ID
-	d.records.raise(id, Record{Progress: peer.Progress{Index: applied}})
+	d.records.raise(id, Record{Index: applied})
 	err := fmt.Errorf("the cluster has lost changes: the leader lacks entries from %d on, and %s has applied them up to %d; "+
 		"a member has probably returned with an older copy of its data. The data directory of %s still has the changes, so keep it. "+
 		"To go on without them, remove %s from the cluster, then join a node under a new ID with an empty data directory",

@@ -276,7 +276,7 @@ func (r *Runner) execute(j *job, urgent bool) *run {
 	machine := r.Raft.Machine
 	began := machine.AppliedIndex()
 	level, _ := machine.ActiveLevel()
-	one := &run{Draft: draft.Draft{NowMs: r.Clock.NowMs(machine.TimeMs()), Urgent: urgent, GuardsShares: level >= fsm.LawsLevel}}
+	one := &run{NowMs: r.Clock.NowMs(machine.TimeMs()), Urgent: urgent, GuardsShares: level >= fsm.LawsLevel}
 	one.Source = func(group string) counter.Reading {
 		// In this order, because an effect stays pending until it is applied.
 		e := r.pendingOf(group)

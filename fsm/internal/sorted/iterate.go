@@ -16,7 +16,7 @@ type cursor struct {
 // cursorAt returns a cursor whose next entry is number index of a page.
 func (m *Map) cursorAt(c, p, index int) cursor {
 	pages := m.chunks[c].pages
-	r := cursor{pageReader: pageReader{rest: pages[p].data, key: make([]byte, 0, 64)}, chunks: m.chunks[c+1:], pages: pages[p+1:], floor: math.MinInt64}
+	r := cursor{rest: pages[p].data, key: make([]byte, 0, 64), chunks: m.chunks[c+1:], pages: pages[p+1:], floor: math.MinInt64}
 	for range index {
 		r.pageReader.next()
 	}

@@ -132,7 +132,7 @@ func TestAgainstAMap(t *testing.T) {
 
 func TestDeleteFirst(t *testing.T) {
 	r := rand.New(rand.NewPCG(7, 8))
-	m, want := Map{Options: Options{Hashed: true}}, map[string]string{}
+	m, want := Map{Hashed: true}, map[string]string{}
 	for round := range 20 {
 		frozen, frozenWant := m.Freeze(), maps.Clone(want)
 		for range 200 {
@@ -168,7 +168,7 @@ func TestCutDoesNotVisitEntries(t *testing.T) {
 
 func TestAboveSkipsPages(t *testing.T) {
 	weighed := 0
-	m := Map{Options: Options{Weigh: func(value []byte) int64 { weighed++; return int64(value[0]) }}}
+	m := Map{Weigh: func(value []byte) int64 { weighed++; return int64(value[0]) }}
 	for _, weight := range []byte{9, 1} { // the pages must forget the first weight
 		for i := range 20_000 {
 			m.Put(fmt.Append(nil, i), []byte{weight})

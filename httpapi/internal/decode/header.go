@@ -34,7 +34,7 @@ func Prefers(header http.Header, wanted string) bool {
 		return false
 	}
 	var other, json, anything float64
-	for _, item := range strings.Split(strings.Join(lines, ","), ",") {
+	for item := range strings.SplitSeq(strings.Join(lines, ","), ",") {
 		mediaType, parameters, err := mime.ParseMediaType(item)
 		if err != nil {
 			continue

@@ -28,7 +28,7 @@ type events struct {
 // newEvents returns the source of a watcher. ctx ends when the client disconnects.
 func (s *Server) newEvents(ctx context.Context, watcher *service.Watch, format watchFormat, quoted bool) *events {
 	format.epochs = s.Service
-	return &events{server: s, sleeper: sleeper{gone: ctx.Done()}, watcher: watcher, format: format, quoted: quoted, pacer: new(Pacer)}
+	return &events{server: s, gone: ctx.Done(), watcher: watcher, format: format, quoted: quoted, pacer: new(Pacer)}
 }
 
 // fetchFirst fetches the events that are already available when the watch starts.

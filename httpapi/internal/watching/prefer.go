@@ -24,7 +24,7 @@ func preferredEvents(lines []string) int {
 // preferredNumber returns the value of a preference. An invalid one is ignored, because a preference
 // is never an error.
 func preferredNumber(lines []string, wanted string) (int, bool) {
-	for _, preference := range strings.Split(strings.Join(lines, ","), ",") {
+	for preference := range strings.SplitSeq(strings.Join(lines, ","), ",") {
 		preference, _, _ = strings.Cut(preference, ";") // parameters
 		name, value, _ := strings.Cut(preference, "=")
 		if !strings.EqualFold(strings.TrimSpace(name), wanted) {

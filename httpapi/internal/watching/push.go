@@ -43,7 +43,7 @@ func (w *pushReply) Serve() bool {
 	}
 	s := &pushStream{
 		requestID: header.Get("X-Request-Id"), chunked: w.request.ProtoAtLeast(1, 1),
-		wire: wire{server: w.server, conn: conn, tcp: w.socket, release: w.release},
+		server: w.server, conn: conn, tcp: w.socket, release: w.release,
 	}
 	s.owner = s
 	s.sender = sender{results: w.results, over: &s.wire, to: s, replies: w.server.streams.replies, begun: true}

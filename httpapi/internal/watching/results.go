@@ -102,7 +102,7 @@ type awaitedResults struct {
 }
 
 func newAwaitedResults(ctx context.Context, r results) *awaitedResults {
-	return &awaitedResults{results: r, sleeper: sleeper{gone: ctx.Done()}, woken: make(chan struct{}, 1)}
+	return &awaitedResults{results: r, gone: ctx.Done(), woken: make(chan struct{}, 1)}
 }
 
 // replyCost is about the CPU time of a reply that a goroutine of its own writes, with the next

@@ -76,7 +76,7 @@ func (c *Call) OpenSocket() (Replier, *counter.Error) {
 	}
 	s := &socket{
 		header: c.R.Header, caller: *c.Caller, cluster: c.W.Header().Get("X-Tally-Cluster"), quoted: c.Quoted,
-		setBusy: c.SetBusy, pin: c.Pin, subscriptions: map[int64]*subscription{}, wire: wire{server: c.Server, tcp: c.Socket, release: c.Hijacked},
+		setBusy: c.SetBusy, pin: c.Pin, subscriptions: map[int64]*subscription{}, server: c.Server, tcp: c.Socket, release: c.Hijacked,
 		requests: newSocketRequests(c.R, c.Gate),
 	}
 	if c.Hijacked == nil { // the server is not that of httpapi

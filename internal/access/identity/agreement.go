@@ -25,12 +25,13 @@ func (p pair) problem() string {
 	if fields == nil {
 		return ""
 	}
-	text := fmt.Sprintf("this rule and the rule in line %d cover the same counters, but differ in %s; %s replace both with:",
-		p.earlier.line, strings.Join(fields, ", "), p.advice(fields))
+	var text strings.Builder
+	text.WriteString(fmt.Sprintf("this rule and the rule in line %d cover the same counters, but differ in %s; %s replace both with:",
+		p.earlier.line, strings.Join(fields, ", "), p.advice(fields)))
 	for _, r := range p.rewritten() {
-		text += "\n    - " + r.String()
+		text.WriteString("\n    - " + r.String())
 	}
-	return text
+	return text.String()
 }
 
 // advice returns the words that lead to the rewritten rules. It names the other ways out, because the

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"tally/fsm"
@@ -42,11 +43,11 @@ func (r *reader) readState(ctx context.Context, until Until) (*State, error) {
 		return nil, err
 	}
 	if len(all) > 1 {
-		text := ""
+		var text strings.Builder
 		for _, s := range all {
-			text += "\n" + s.name + s.describeRanges()
+			text.WriteString("\n" + s.name + s.describeRanges())
 		}
-		return nil, fmt.Errorf("the archive has %d series; choose one by adding /SERIES to its location (check the times and revisions, because the last series may belong to an abandoned cluster):%s", len(all), text)
+		return nil, fmt.Errorf("the archive has %d series; choose one by adding /SERIES to its location (check the times and revisions, because the last series may belong to an abandoned cluster):%s", len(all), text.String())
 	}
 	r.series = all[0]
 	until, warning := until.resolve(r.series, time.Now())

@@ -315,7 +315,7 @@ func (p *presence) propose(ctx context.Context, parts [][]*lease) (results []cou
 	backend := p.backend
 	for i, part := range parts {
 		// Limited keeps the room that is reserved for services. Without a user, no call is counted.
-		m := &counter.Mutation{Independent: true, Batch: true, Caller: counter.Caller{Limited: true}, Operations: make([]counter.Operation, 0, len(part)+1)}
+		m := &counter.Mutation{Independent: true, Batch: true, Limited: true, Operations: make([]counter.Operation, 0, len(part)+1)}
 		if gates[i] = part[0].operation.Gate; gates[i] != (counter.Gate{}) {
 			m.Independent, m.Operations = false, append(m.Operations, gates[i].Require())
 		}

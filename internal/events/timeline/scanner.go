@@ -60,7 +60,7 @@ func (s *Scanner) Timeline(ctx context.Context, r Request, use func(*counter.Tim
 	default:
 		return retryLater("this node is already computing %d timelines; try another node, or this one later", RequestsMax)
 	}
-	j := &job{fold: fold{Request: r}, ctx: ctx, last: cmp.Or(r.Current.ModRevision, r.Current.Revision), done: make(chan error, 1)}
+	j := &job{Request: r, ctx: ctx, last: cmp.Or(r.Current.ModRevision, r.Current.Revision), done: make(chan error, 1)}
 	var err error
 	if j.position, err = s.history.Seek(time.UnixMilli(r.SinceMs)); err == nil && j.position < j.last {
 		err = s.await(j)

@@ -71,7 +71,7 @@ func (h *history) Scan(position uint64, visit func(packed.Block)) error {
 func ask(ctx context.Context, s *Scanner, stream int, since int64) error {
 	var got *counter.Timeline
 	err := s.Timeline(ctx, Request{
-		Range:   Range{SinceMs: since * 1000, UntilMs: blocks*1000 + 1, StepMs: 60_000},
+		SinceMs: since * 1000, UntilMs: blocks*1000 + 1, StepMs: 60_000,
 		Current: counter.Reading{Group: ids()[stream], Revision: blocks},
 	}, func(t *counter.Timeline) { got = t })
 	if err != nil {
@@ -113,7 +113,7 @@ func TestRequestsThatEndTogetherTakeTurns(t *testing.T) {
 		var used, refused atomic.Int64
 		var requests sync.WaitGroup
 		for range 8 {
-			r := Request{Range: Range{SinceMs: 1000, UntilMs: 2000, StepMs: 1000}, Current: counter.Reading{Group: ids()[0], Revision: 1}}
+			r := Request{SinceMs: 1000, UntilMs: 2000, StepMs: 1000, Current: counter.Reading{Group: ids()[0], Revision: 1}}
 			requests.Go(func() {
 				err := s.Timeline(ctx, r, func(*counter.Timeline) { used.Add(1); time.Sleep(time.Second) })
 				if errors.Is(err, counter.Overloaded) {

@@ -121,7 +121,7 @@ type selection struct {
 }
 
 func state(group string) selection {
-	return selection{Selection: watch.Selection{Group: group, Reset: true}}
+	return selection{Group: group, Reset: true}
 }
 
 func after(group string, revision uint64, keys ...string) selection {

@@ -17,7 +17,7 @@ func TestSkipSparesQuietGroups(t *testing.T) {
 		hub.Publish(e.revision, e.events)
 	}
 	groups := mustWatch(t, hub, now("gifts"), now("room"))
-	prefix := mustWatch(t, hub, selection{Selection: watch.Selection{Prefix: true}})
+	prefix := mustWatch(t, hub, selection{Prefix: true})
 
 	publish(set("gifts", "a", 1), set("room", "n", 1), set("gifts", "b", 1))
 	publish(set("gifts", "a", 2), set("room", "n", 2))

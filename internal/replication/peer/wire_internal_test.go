@@ -17,8 +17,8 @@ func fullHello(t testing.TB) Hello {
 	h := Hello{
 		NodeID: "n1", Incarnation: "7f3a", ClusterID: "c9",
 		PeerAddr: "10.0.0.1:9101", HTTPURL: "http://10.0.0.1:8101", HighestLevel: 3, Protocol: 7,
-		Progress: Progress{StartID: "5b", Starts: 4, Term: 5, Index: 6},
-		Claim:    Claim{Index: 8, Target: 9, Evidence: 1},
+		StartID: "5b", Starts: 4, Term: 5, Index: 6,
+		Claim: Claim{Index: 8, Target: 9, Evidence: 1},
 	}
 	v := reflect.ValueOf(h)
 	for i := range v.NumField() {

@@ -18,8 +18,8 @@ import (
 // leader.
 func fullRequest(t testing.TB) *raft.AppendEntriesRequest {
 	r := &raft.AppendEntriesRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n1"), Addr: []byte("a:1")},
-		Term:      7, PrevLogEntry: 10, PrevLogTerm: 6, LeaderCommitIndex: 9,
+		ProtocolVersion: 3, ID: []byte("n1"), Addr: []byte("a:1"),
+		Term: 7, PrevLogEntry: 10, PrevLogTerm: 6, LeaderCommitIndex: 9,
 		Entries: []*raft.Log{
 			{Index: 11, Term: 7, Type: raft.LogCommand, Data: []byte("like"), Extensions: []byte("x"), AppendedAt: time.Unix(0, 258)},
 			{Index: 12, Term: 7, Type: raft.LogNoop},
@@ -38,8 +38,8 @@ func fullRequest(t testing.TB) *raft.AppendEntriesRequest {
 
 func fullAnswer(t testing.TB) *raft.AppendEntriesResponse {
 	r := &raft.AppendEntriesResponse{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n2"), Addr: []byte("b:2")},
-		Term:      7, LastLog: 12, Success: true, NoRetryBackoff: true,
+		ProtocolVersion: 3, ID: []byte("n2"), Addr: []byte("b:2"),
+		Term: 7, LastLog: 12, Success: true, NoRetryBackoff: true,
 	}
 	v := reflect.ValueOf(*r)
 	for i := range v.NumField() {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -74,9 +75,7 @@ func editIdentity(tb testing.TB, dir string, values map[string]any) {
 	if err := json.Unmarshal(mustRead(tb, path), &document); err != nil {
 		tb.Fatal(err)
 	}
-	for name, value := range values {
-		document[name] = value
-	}
+	maps.Copy(document, values)
 	data, err := json.Marshal(document)
 	if err != nil {
 		tb.Fatal(err)

@@ -192,7 +192,7 @@ func askForVote(t *testing.T, disk *memdisk.Disk, open opener, candidate string,
 		t.Fatal(err)
 	}
 	request := &raft.RequestVoteRequest{
-		RPCHeader:    raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate), Addr: []byte(candidate)},
+		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate), Addr: []byte(candidate),
 		Term:         term,
 		LastLogIndex: lastIndex,
 		LastLogTerm:  4,

@@ -114,7 +114,7 @@ func TestCoveredCorruptionIsRepairedOnce(t *testing.T) {
 // TestIndexFrameHidesNoLoss: after a crash, the last segment can end with an index frame. That batch
 // is valid, but says nothing about the entries before it.
 func TestIndexFrameHidesNoLoss(t *testing.T) {
-	s, data := segment{segmentInfo: segmentInfo{BaseIndex: 1, MinIndex: 1}}.withEntries(batchOf(1, 1, 2, 40), nil)
+	s, data := segment{BaseIndex: 1, MinIndex: 1}.withEntries(batchOf(1, 1, 2, 40), nil)
 	_, index := s.withIndex()
 	data = append(flipped(data, int(s.offsets[1])+2*frameBytes), index...)
 	if found := scanSegment(s.segmentInfo, data, 0); found.lost < 2 {

@@ -42,7 +42,7 @@ func Address(id string) string { return id + ":9101" }
 // Hello returns a node's handshake message.
 func Hello(id string) peer.Hello {
 	return peer.Hello{
-		NodeID: id, Incarnation: "inc-" + id, Progress: peer.Progress{StartID: "start-" + id}, ClusterID: "c1",
+		NodeID: id, Incarnation: "inc-" + id, StartID: "start-" + id, ClusterID: "c1",
 		PeerAddr: Address(id), HTTPURL: "http://" + id + ":8101", HighestLevel: 1,
 	}
 }

@@ -3,6 +3,7 @@ package checker
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"runtime"
 	"slices"
@@ -85,9 +86,7 @@ func step(state groups, in input, out output) (bool, groups) {
 		return false, state
 	}
 	after := make(groups, len(state)+len(in.parts))
-	for name, g := range state {
-		after[name] = g
-	}
+	maps.Copy(after, state)
 	outcomes, code, _, _ := after.change(in.parts, stamp{revision: out.token}, ids{})
 	return code == out.code && slices.EqualFunc(outcomes, out.outcomes, history.Outcome.Equal), after
 }

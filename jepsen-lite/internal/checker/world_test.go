@@ -138,7 +138,7 @@ func (w *world) invoke(op history.Op) (id uint64) {
 
 // commit adds a request to the log.
 func (w *world) commit(id uint64, op history.Op) *fsm.Applied {
-	m := counter.Mutation{Batch: op.Kind == history.Batch, Caller: counter.Caller{User: op.User}, RequestID: strconv.FormatUint(id, 10), IdempotencyKey: op.Key}
+	m := counter.Mutation{Batch: op.Kind == history.Batch, User: op.User, RequestID: strconv.FormatUint(id, 10), IdempotencyKey: op.Key}
 	for _, p := range op.Parts {
 		kind, _ := counter.ParseKind(string(p.Kind))
 		o := counter.Operation{Kind: kind, Group: p.Group, Keys: p.Keys, All: p.All, Hold: p.Hold, ID: p.ID,

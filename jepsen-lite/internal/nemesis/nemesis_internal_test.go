@@ -121,7 +121,7 @@ func makeOne(t *testing.T, ctx context.Context, kind Kind, with string) (Fault, 
 		t.Fatal(err)
 	}
 	recorder.Begin(history.Run{})
-	n := &nemesis{Config: Config{Recorder: recorder, Clock: clock}}
+	n := &nemesis{Recorder: recorder, Clock: clock}
 	fault := n.makeOne(ctx, kind, with, 0, random(1))
 	if err := recorder.Close(); err != nil {
 		t.Fatal(err)

@@ -5,6 +5,7 @@ package nemesis
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"tally/jepsen-lite/internal/proc"
@@ -224,12 +225,12 @@ func observe(i *Injection, d proc.Disturbance, err error, places, least int, nex
 }
 
 func names(machines []*proc.Machine) string {
-	text := ""
+	var text strings.Builder
 	for n, m := range machines {
 		if n > 0 {
-			text += " "
+			text.WriteString(" ")
 		}
-		text += m.Name
+		text.WriteString(m.Name)
 	}
-	return text
+	return text.String()
 }

@@ -82,11 +82,12 @@ func startProxy(ctx context.Context, config Config, program string, number int) 
 
 // nginxPaths returns the settings with which nginx writes only to dir.
 func nginxPaths(dir string) string {
-	settings := "access_log off;"
+	var settings strings.Builder
+	settings.WriteString("access_log off;")
 	for _, name := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
-		settings += fmt.Sprintf(" %s_temp_path %s;", name, dir)
+		settings.WriteString(fmt.Sprintf(" %s_temp_path %s;", name, dir))
 	}
-	return settings
+	return settings.String()
 }
 
 // close ends the proxy. It returns an error if the proxy has ended before.

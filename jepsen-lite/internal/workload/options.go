@@ -22,7 +22,7 @@ type generated struct {
 }
 
 func (s *Suite) newGenerated(change func(*rand.Rand, string) history.Part) *generated {
-	return &generated{groups: s.groups, repeater: repeater{suite: s}, change: change}
+	return &generated{groups: s.groups, suite: s, change: change}
 }
 
 func (w *generated) turn(ctx context.Context, c *client) {

@@ -107,7 +107,7 @@ func (s *Suite) newTraffic(name string) (traffic, error) {
 	case "ticket":
 		return &ticket{groups: s.groups}, nil
 	case "retry":
-		return &retry{groups: s.groups, repeater: repeater{suite: s}}, nil
+		return &retry{groups: s.groups, suite: s}, nil
 	case "several":
 		return &several{groups: s.groups}, nil
 	case "batch":
@@ -130,9 +130,9 @@ func (s *Suite) newTraffic(name string) (traffic, error) {
 	case "contributed":
 		return s.newContributed(), nil
 	case "delivered":
-		return &delivered{groups: s.groups, repeater: repeater{suite: s}}, nil
+		return &delivered{groups: s.groups, suite: s}, nil
 	case "bulk":
-		return &bulk{groups: s.groups, repeater: repeater{suite: s}}, nil
+		return &bulk{groups: s.groups, suite: s}, nil
 	case "query":
 		s.groups.keep(queriedA)
 		s.groups.keep(queriedB)

@@ -119,15 +119,16 @@ func (l *Layout) use(c column) int {
 // fill returns the name for a row. An empty cell is an error, because the rows that have one would
 // share a name, and are usually totals or things without an ID.
 func (l *Layout) fill(t template, cells []string) (string, error) {
-	name := t.texts[0]
+	var name strings.Builder
+	name.WriteString(t.texts[0])
 	for i, column := range t.columns {
 		if strings.TrimSpace(cells[column]) == "" {
 			return "", fmt.Errorf("the row has counts, but its column %s is empty; fill it in, or pass %s if it is a total",
 				hint.Shorten(l.columns[column].name), Label{Column: l.columns[column].name}.flag())
 		}
-		name += cells[column] + t.texts[i+1]
+		name.WriteString(cells[column] + t.texts[i+1])
 	}
-	return name, nil
+	return name.String(), nil
 }
 
 // addCounts adds a row for each count in a record.

@@ -315,7 +315,7 @@ func TestDemoWithLines(t *testing.T) {
 	var out bytes.Buffer
 	script := "wait 300ms\nkill leader\nwait 2s\nstart\nnonsense\ncheck\nquit\n"
 	err := Run(t.Context(), Options{
-		Config: Config{TempDir: t.TempDir()}, PerSecond: 100, Tally: "tally",
+		TempDir: t.TempDir(), PerSecond: 100, Tally: "tally",
 		In: strings.NewReader(script), Out: &out,
 	})
 	if err != nil {
@@ -333,7 +333,7 @@ func TestDemoEndsByItself(t *testing.T) {
 	var out bytes.Buffer
 	begin := time.Now()
 	err := Run(t.Context(), Options{
-		Config: Config{TempDir: t.TempDir()}, PerSecond: 100, Tally: "tally", Duration: 2 * time.Second,
+		TempDir: t.TempDir(), PerSecond: 100, Tally: "tally", Duration: 2 * time.Second,
 		In: strings.NewReader(""), Out: &out,
 	})
 	if err != nil || !strings.Contains(out.String(), "exact: ") {

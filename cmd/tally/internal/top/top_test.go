@@ -19,14 +19,14 @@ import (
 )
 
 func increase(group string, value int64) client.Event {
-	return client.Event{Event: counter.Event{Kind: counter.Increase, Group: group, Key: "a", Value: value, Delta: 1}}
+	return client.Event{Kind: counter.Increase, Group: group, Key: "a", Value: value, Delta: 1}
 }
 
 // TestRatesAreThoseSinceTheLastCall: ten changes in one second, then none in the next.
 func TestRatesAreThoseSinceTheLastCall(t *testing.T) {
 	begin := time.Now()
 	r := newRates(begin)
-	r.add(client.Event{Event: counter.Event{Group: "busy"}, Reset: &counter.Reading{Counters: []counter.Counter{{Key: "a"}, {Key: "b"}}}})
+	r.add(client.Event{Group: "busy", Reset: &counter.Reading{Counters: []counter.Counter{{Key: "a"}, {Key: "b"}}}})
 	for range 10 {
 		r.add(increase("busy", 1))
 	}

@@ -204,7 +204,7 @@ func generate(seed uint64) string {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), scopes: []generatedScope{{hasDots: true}}}
 	// These are never hidden, so there is a variable of each kind.
 	g.out.WriteString(prelude + "local N, S, B, T, O, F, A = 3, 'text', true, {1, 2}, {}, E\n")
-	for _, kind := range strings.Fields("n s b t o f a") {
+	for kind := range strings.FieldsSeq("n s b t o f a") {
 		g.visible = append(g.visible, generatedVariable{strings.ToUpper(kind), kind})
 	}
 	g.expand("program", 3+g.IntN(3))

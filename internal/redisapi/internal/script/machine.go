@@ -156,7 +156,7 @@ type run struct {
 }
 
 func newMachine(heavy chan struct{}) *machine {
-	m := &machine{heavy: heavy, run: run{nextCheck: StepsMax}}
+	m := &machine{heavy: heavy, nextCheck: StepsMax}
 	m.openLibrary()
 	return m
 }

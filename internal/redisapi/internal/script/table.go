@@ -3,6 +3,7 @@ package script
 import (
 	"math"
 	"math/bits"
+	"slices"
 )
 
 // table is a table of Lua. The length of a table with holes and the order of pairs depend on the
@@ -213,9 +214,9 @@ func (m *machine) resize(t *table, elements, fields int) {
 			}
 		}
 	}
-	for i := len(nodes) - 1; i >= 0; i-- {
-		if nodes[i].value != nil {
-			m.set(t, nodes[i].key, nodes[i].value)
+	for _, node := range slices.Backward(nodes) {
+		if node.value != nil {
+			m.set(t, node.key, node.value)
 		}
 	}
 }
