@@ -2038,7 +2038,10 @@ components:
       description: >-
         The value is `public, max-age=1` for a stale read without a token, and `private, no-store` otherwise. The flag
         `--public-max-age` sets the maximum age.
-      schema: {type: string, pattern: "^(private, no-store|public, max-age=[0-9]+)$"}
+      schema:
+        type: string
+        x-go-type: string # oapi-codegen cannot decode a header into a union
+        anyOf: [{type: string, const: "private, no-store"}, {type: string, pattern: "^public, max-age=[0-9]+$"}]
     NoStore:
       description: Responses must not be cached.
       schema: {type: string, const: "private, no-store"}

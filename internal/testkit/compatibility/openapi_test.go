@@ -68,6 +68,7 @@ func describe(t *testing.T, tree string) *description {
 			d.addRoute(method+" "+path, operation, slices.Concat(item.Parameters, operation.Parameters))
 		}
 	}
+	d.addSchema("ProblemCode", doc.Components.Schemas["ProblemCode"], false, nil) // no route refers to it
 	return d
 }
 
