@@ -109,8 +109,8 @@ func named(m *counter.Mutation) (changed, deleted int) {
 
 // rollBack restores every changed group and share, starting with the last change.
 func (s *state) rollBack() {
-	for _, v := range slices.Backward(s.scratch.undo) {
-		name, g := v.name, v.before
+	for _, u := range slices.Backward(s.scratch.undo) {
+		name, g := u.name, u.before
 		s.put(name, s.groups.Get(name), g)
 	}
 	s.scratch.undo = reuse(s.scratch.undo)

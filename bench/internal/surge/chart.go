@@ -116,7 +116,7 @@ func (c *chart) drawCurve(number int, one curve) {
 	var path strings.Builder
 	for _, p := range one.points {
 		x, y := c.place(p)
-		path.WriteString(fmt.Sprintf(" %d,%d", x, y))
+		fmt.Fprintf(&path, " %d,%d", x, y)
 		c.add(`<circle cx="%d" cy="%d" r="3" fill="%s"/>`, x, y, color)
 	}
 	x, y := plotRight+15, plotTop+number*legendLine // of its line in the legend

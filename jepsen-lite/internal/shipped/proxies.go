@@ -85,7 +85,7 @@ func nginxPaths(dir string) string {
 	var settings strings.Builder
 	settings.WriteString("access_log off;")
 	for _, name := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
-		settings.WriteString(fmt.Sprintf(" %s_temp_path %s;", name, dir))
+		fmt.Fprintf(&settings, " %s_temp_path %s;", name, dir)
 	}
 	return settings.String()
 }
