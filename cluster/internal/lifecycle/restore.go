@@ -33,6 +33,16 @@ func FirstRecord(f Facts, earlier Record) Record {
 	return d.next.Record
 }
 
+// WithServed returns the record of a restored node that has served under an earlier release. From then
+// on, only a replacement stops it.
+func (r Record) WithServed() Record {
+	r.Served = true
+	if r.Stopped != nil && r.Stopped.Cause != message.StopReplaced {
+		r.Stopped = nil
+	}
+	return r
+}
+
 // Replaces reports whether the operator has declared that this node's cluster replaces another one.
 func (s *State) Replaces(clusterID string) bool {
 	return slices.Contains(s.Record.Replaces, Short(clusterID))

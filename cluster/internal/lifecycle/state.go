@@ -27,7 +27,7 @@ type Record struct {
 	Replaces []string `json:"replaces,omitempty"`
 	// Served means that a restored node has passed its first check.
 	Served bool `json:"served,omitempty"`
-	// Stopped is set once, and never cleared.
+	// Stopped is set once. No decision clears it.
 	Stopped *message.Stop `json:"stopped,omitempty"`
 	// Accepted has the addresses of other nodes in the settings with which the node has last started.
 	Accepted []string `json:"accepted,omitempty"`

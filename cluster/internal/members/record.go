@@ -9,6 +9,7 @@ import (
 
 	"tally/cluster/internal/lifecycle"
 	"tally/cluster/internal/message"
+	"tally/fsm"
 	"tally/internal/replication/storage"
 )
 
@@ -64,21 +65,71 @@ func SaveRecord(stable raft.StableStore, record lifecycle.Record) error {
 // beginRecord returns the record with which a process begins, once it is on disk.
 func beginRecord(store *storage.Store, facts lifecycle.Facts) (lifecycle.Record, error) {
 	record, found, err := ReadRecord(store.Stable)
-	if err != nil || found {
+	if err != nil {
 		return record, err
-	}
-	joining, err := store.Stable.GetUint64(joiningKey)
-	if err != nil && !errors.Is(err, storage.ErrKeyNotFound) {
-		return record, fmt.Errorf("cannot read %s in the stable store: %w", joiningKey, err)
 	}
 	var earlier earlierRecord
-	if found, err = readJSON(store.Stable, earlierRecordKey, &earlier); err != nil {
+	hasEarlier, err := readJSON(store.Stable, earlierRecordKey, &earlier)
+	switch {
+	case err != nil:
 		return record, err
-	} else if !found {
-		earlier.Joining = joining == 1
+	case found && earlier.WaitEnded && !record.Served: // 0.24.0 has ended the wait, after a rollback
+		record = record.WithServed()
+	case found:
+		return record, nil
+	case hasEarlier:
+		record = lifecycle.FirstRecord(facts, lifecycle.Record{Joining: earlier.Joining, Served: earlier.WaitEnded, Foreign: earlier.Foreign})
+	default:
+		if record, err = firstRecord(store, facts); err != nil {
+			return record, err
+		}
 	}
-	record = lifecycle.FirstRecord(facts, lifecycle.Record{Joining: earlier.Joining, Served: earlier.WaitEnded, Foreign: earlier.Foreign})
 	return record, SaveRecord(store.Stable, record)
+}
+
+// firstRecord returns the record of a node that is new, or has data of a release before 0.24.0.
+func firstRecord(store *storage.Store, facts lifecycle.Facts) (lifecycle.Record, error) {
+	joining, err := store.Stable.GetUint64(joiningKey)
+	if err != nil && !errors.Is(err, storage.ErrKeyNotFound) {
+		return lifecycle.Record{}, fmt.Errorf("cannot read %s in the stable store: %w", joiningKey, err)
+	}
+	record := lifecycle.FirstRecord(facts, lifecycle.Record{Joining: joining == 1})
+	if record.Stopped == nil {
+		return record, nil
+	}
+	// These releases have not recorded that a restored node serves. Its address shows that only
+	// after a second, and never if the node cannot call itself.
+	written, err := hasWrites(store)
+	if written {
+		record = record.WithServed()
+	}
+	return record, err
+}
+
+// hasWrites reports whether a restored node, whose configuration has never changed, has accepted a
+// write since its restore. A later snapshot may contain one.
+func hasWrites(store *storage.Store) (bool, error) {
+	snapshots, err := store.Snapshots.List()
+	if err != nil || len(snapshots) == 0 {
+		return false, err
+	}
+	if snapshots[0].Index > snapshots[0].ConfigurationIndex {
+		return true, nil
+	}
+	last, err := store.Log.LastIndex()
+	if err != nil {
+		return false, err
+	}
+	for index := snapshots[0].Index + 1; index <= last; index++ {
+		var entry raft.Log
+		if err := store.Log.GetLog(index, &entry); err != nil {
+			return false, fmt.Errorf("cannot read log entry %d: %w", index, err)
+		}
+		if command, err := fsm.DecodeCommand(entry.Data); err == nil && command.Type == fsm.TypeMutation {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // SetAsideClusters returns the short ID of each cluster whose data lies set aside in a data directory, with
