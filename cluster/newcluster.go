@@ -161,8 +161,12 @@ func ReadSurvivor(store *storage.Store, machine *fsm.Machine) (Survivor, error) 
 		return s, fmt.Errorf("%s has no data of a cluster yet", identity.NodeID)
 	}
 	if record.Stopped == nil && isUnused(store, machine, s.LastIndex) && dropped == "" && len(store.Corruption()) == 0 {
-		return s, fmt.Errorf("%s is already recovered or restored, and can be started; to compare it with other nodes, use its term, %d, and then the time of its last change, %s",
-			identity.NodeID, last.Term, counter.TimeText(machine.TimeMs()))
+		purpose := "as a copy"
+		if len(s.Replaces) > 0 {
+			purpose = "to replace cluster " + strings.Join(s.Replaces, " and ")
+		}
+		return s, fmt.Errorf("%s is already recovered or restored %s, and can be started; to compare it with other nodes, use its term, %d, and then the time of its last change, %s",
+			identity.NodeID, purpose, last.Term, counter.TimeText(machine.TimeMs()))
 	}
 	for id, record := range records {
 		if record.Index > last.Index {

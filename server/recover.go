@@ -26,6 +26,7 @@ type PurposeError = cluster.PurposeError
 type Restoration struct {
 	Contents fsm.Contents // state of the new cluster
 	Replaces []string     // the short IDs of the clusters that it replaces
+	Source   string       // the ID of the backup's cluster
 }
 
 // Restore creates the data directory of a node from a backup. The node is the only member of a new
@@ -34,7 +35,8 @@ func Restore(backup io.Reader, dir, nodeID string, logStore storage.LogStore, pu
 	machine := fsm.NewMachine(fsm.Config{})
 	read := func() (err error) {
 		if err = machine.Restore(io.NopCloser(backup)); err == nil {
-			r.Replaces, err = cluster.ResolvePurpose(purpose, dir, machine.ClusterID(), nil)
+			r.Source = machine.ClusterID()
+			r.Replaces, err = cluster.ResolvePurpose(purpose, dir, r.Source, nil)
 		}
 		return err
 	}

@@ -36,6 +36,17 @@ func addPurposeFlags(c *cobra.Command) *purposeFlags {
 	return f
 }
 
+// purposeArguments demands count arguments. A flag whose value is optional takes none after a space, so
+// the ID in "--replace ID" arrives as an argument.
+func purposeArguments(count int, form string) cobra.PositionalArgs {
+	return func(c *cobra.Command, args []string) error {
+		if at := slices.IndexFunc(args, clusterIDPattern.MatchString); at >= 0 && len(args) > count && c.Flags().Changed("replace") {
+			return usagef("write --replace=%s, with an equals sign", args[at])
+		}
+		return arguments(count, count, form)(c, args)
+	}
+}
+
 func (f *purposeFlags) read(config server.Config) (server.Purpose, error) {
 	purpose := server.Purpose{
 		Replace:     len(f.replace) > 0,
@@ -75,12 +86,25 @@ func explainPurpose(c *cobra.Command, args []string, err error) error {
 			command.WriteString(" --" + flag.Name + "=" + shellWord(flag.Value.String()))
 		}
 	})
+	if slices.Contains(args, "-") {
+		command += " <BACKUP"
+	}
 	var text strings.Builder
 	for _, ids := range doubt.Choices {
 		fmt.Fprintf(&text, "To take the place of cluster %s, whose nodes then never serve again:\n  %s --replace=%s\n",
 			strings.Join(ids, " and "), command.String(), strings.Join(ids, ","))
 	}
 	return usagef("%s Nothing was changed.\n%sTo make a copy, which stops no cluster:\n  %s --copy", doubt.Problem, text.String(), command.String())
+}
+
+// warnOfSparedSource points out an ID that may be mistyped. It cannot be refused, because the cluster to
+// replace may be staging, or the result of an earlier restore.
+func (p *program) warnOfSparedSource(r server.Restoration) {
+	isSource := func(id string) bool { return strings.HasPrefix(r.Source, id) }
+	if len(r.Replaces) > 0 && r.Source != "" && !slices.ContainsFunc(r.Replaces, isSource) {
+		fmt.Fprintf(p.Stderr, "The backup comes from cluster %.8s, which --replace does not name, so its nodes can still serve. "+
+			"If the ID was a mistake, run \"tally set-aside\", and restore again with --replace=%.8[1]s.\n", r.Source)
+	}
 }
 
 func replacesRow(ids []string) []string {

@@ -51,7 +51,7 @@ Run it as the user of the node. With "-" the backup is read from standard input.
 
   # After a clock was ahead
   tally restore tally.backup --replace --reset-time --config /etc/tally/tally.yaml`,
-		Args: arguments(1, 1, "FILE|ARCHIVE --replace[=ID]|--copy --data-dir DIR"),
+		Args: purposeArguments(1, "FILE|ARCHIVE --replace[=ID]|--copy --data-dir DIR"),
 	}
 	nodeFlags(c, &config)
 	flags := addPurposeFlags(c)
@@ -100,6 +100,7 @@ Run it as the user of the node. With "-" the backup is read from standard input.
 			fmt.Fprintln(p.Stderr, note)
 		}
 		p.warnOfFutureTime(restored.Contents)
+		p.warnOfSparedSource(restored)
 		value := struct {
 			contents
 			Replaces []string `json:"replaces,omitempty"`
@@ -133,7 +134,7 @@ Make sure that the lost nodes stay stopped. A majority of them would accept writ
 
   # On a clone of a node's machine
   tally recover --copy --data-dir /var/lib/tally`,
-		Args: arguments(0, 0, "--replace[=ID]|--copy --data-dir DIR"),
+		Args: purposeArguments(0, "--replace[=ID]|--copy --data-dir DIR"),
 	}
 	var config server.Config
 	nodeFlags(c, &config)

@@ -64,6 +64,8 @@ func (p Purpose) Resolve(o Origin) ([]string, error) {
 		named = append(named, Short(id))
 	}
 	switch {
+	case p.Replace && p.Copy:
+		return refuse("give either --replace or --copy, but not both")
 	case !p.IsDeclared():
 		return refuse("say with either --replace or --copy what the new cluster is for")
 	case p.Copy && isPlain && p.NamesOthers:
@@ -109,9 +111,9 @@ func (o Origin) describe() string {
 	if o.IsOwn {
 		return fmt.Sprintf("This node belongs to cluster %s.", Short(o.Source))
 	}
-	here := "no cluster"
-	if len(o.Here) > 0 {
-		here = strings.Join(slices.Sorted(maps.Keys(o.Here)), " and ")
+	if len(o.Here) == 0 {
+		return fmt.Sprintf(`The backup comes from cluster %s. Nothing is set aside in the data directory. If the node still has data, first run "tally set-aside".`, Short(o.Source))
 	}
+	here := strings.Join(slices.Sorted(maps.Keys(o.Here)), " and ")
 	return fmt.Sprintf("The backup comes from cluster %s. The data directory has the data of %s set aside.", Short(o.Source), here)
 }

@@ -133,8 +133,8 @@ func explainStop(id string, stop message.Stop) (counter.Reason, string) {
 			`stop it, and run "tally recover" for it with --replace=ID, where ID is the old cluster's, or with --copy`
 	case message.StopRefused:
 		return counter.ReasonOldCluster, fmt.Sprintf(`%s was restored or recovered, and will not serve, because %s at %s was running in cluster %s at its first start; `+
-			`to keep that cluster, stop %[1]s and run "tally set-aside" for it; `+
-			`to replace that cluster, stop the old nodes and run "tally set-aside" for each, then stop %[1]s, run "tally recover --replace=%[4]s" for it, and start all nodes`,
+			`if that cluster serves and you want to keep it, stop %[1]s and run "tally set-aside" for it; `+
+			`to replace that cluster, or if you have restored several nodes and none serves, stop the old nodes and run "tally set-aside" for each, then stop %[1]s, run "tally recover --replace=%[4]s" for it, and start all nodes`,
 			id, stop.Node, stop.Address, stop.Cluster)
 	}
 	return counter.ReasonReplaced, fmt.Sprintf(`%s serves no clients, because a restore or recovery has replaced its cluster with cluster %s of %s at %s; `+

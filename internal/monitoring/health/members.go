@@ -125,7 +125,8 @@ func (j *judge) members() {
 	for id, report := range j.reports {
 		if addresses := report.Symptoms.UnknownAddresses; addresses != "" {
 			j.notice("unknown_address", "the settings of "+id+" name "+addresses+", where the cluster has no member",
-				"add the missing node, or set join to the addresses of the present members and restart "+id)
+				"start or add the missing node; if it is gone for good, set join to the addresses of the present members on all nodes, and restart them one at a time")
+			break // the other nodes usually have the same settings
 		}
 	}
 }
