@@ -3,6 +3,7 @@ package httpapi
 import (
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"tally/console"
@@ -13,7 +14,7 @@ import (
 
 func (c *call) console() *counter.Error {
 	header := c.w.Header()
-	header["Content-Security-Policy"] = []string{consolePolicy}
+	header["Content-Security-Policy"] = []string{consolePolicy(c.handler.config.Backend.Addresses().Members)}
 	header["Referrer-Policy"] = []string{"no-referrer"}
 	return c.replyFile(console.Page())
 }
@@ -43,11 +44,25 @@ func (c *call) redirectToConsole() *counter.Error {
 	return c.reply(http.StatusPermanentRedirect, nil)
 }
 
-// consolePolicy lets the page load only files of this node. Nothing can add scripts: neither inline,
-// nor by setting HTML (require-trusted-types-for). It does not list the members that the page may
-// call, because a policy is fixed when the page loads, and the members change later.
-const consolePolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
-	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; connect-src 'self' http: https:"
+// consolePolicy lets the page load only files of this node, and call only the members. Nothing can
+// add scripts: neither inline, nor by setting HTML (require-trusted-types-for).
+//
+// A policy is fixed when the page loads. So a node that does not know every member's URL yet, as
+// after it has restarted alone, cannot limit the calls.
+func consolePolicy(members []counter.Member) string {
+	policy := "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
+		"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; connect-src 'self'"
+	if len(members) == 0 || slices.ContainsFunc(members, func(m counter.Member) bool { return m.URL == "" }) {
+		return policy + " http: https:"
+	}
+	sources := []string{policy}
+	for _, member := range members {
+		if origin := originOf(member.URL); origin != "" && !strings.ContainsAny(origin, ";,") {
+			sources = append(sources, origin)
+		}
+	}
+	return strings.Join(sources, " ")
+}
 
 // originOf returns the origin of a URL as browsers send it, or "".
 func originOf(text string) string {

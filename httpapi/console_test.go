@@ -51,6 +51,21 @@ func TestConsoleIsComplete(t *testing.T) {
 	}
 }
 
+// TestConsoleCallsOnlyMembers: the page holds an admin's token, so its policy names the members, if the node knows them.
+func TestConsoleCallsOnlyMembers(t *testing.T) {
+	a := newAPI(t)
+	for second, want := range map[string]string{
+		"https://B.example:443/tally": "'self' http://a.example:8101 https://b.example",
+		"http://b;script-src":         "'self' http://a.example:8101",
+		"":                            "'self' http: https:",
+	} {
+		a.backend.cluster.Members = []counter.Member{{ID: "n1", URL: "http://a.example:8101"}, {ID: "n2", URL: second}}
+		if _, got, _ := strings.Cut(a.get("/console/").header.Get("Content-Security-Policy"), "connect-src "); got != want {
+			t.Errorf("with a member at %q: got %q, want %q", second, got, want)
+		}
+	}
+}
+
 // TestConsoleCannotBeFramed: another site could make its visitors click the buttons of the console.
 func TestConsoleCannotBeFramed(t *testing.T) {
 	a := newAPI(t)

@@ -48,7 +48,7 @@ function begin(token) {
   checked().then(() => {
     repeat(1000, signal, checked)
     repeat(REFRESH_MS, signal, async () => {
-      if (nodes.state === 'down' || nodes.state === 'foreign') return markStale()
+      if (nodes.state !== 'ready' && nodes.state !== 'waiting') return markStale()
       let replies
       try {
         // One after the other, so that a wrong token is refused only once.
@@ -137,8 +137,14 @@ const clearAddress = () => history.replaceState(null, '', location.pathname)
 function showConnection() {
   const { current, state } = nodes
   const { host } = new URL(current)
-  const text = { ready: `Connected to ${host}`, waiting: `${host} is not ready`, foreign: `${host} answers, but not to this page. `, down: 'No node answers' }[state]
-  const link = state === 'foreign' ? element('a', { href: `${current}/console/` }, 'Open its console') : undefined
+  const text = {
+    ready: `Connected to ${host}`,
+    waiting: `${host} is not ready`,
+    foreign: `${host} answers, but not to this page. `,
+    unlisted: `${host} may still answer, but this page cannot call it. `,
+    down: 'No node answers',
+  }[state]
+  const link = state === 'foreign' || state === 'unlisted' ? element('a', { href: `${current}/console/` }, 'Open its console') : undefined
   $('#connection').className = state
   if ($('#connection').firstChild.textContent !== text) $('#connection').replaceChildren(text, link ?? '')
 }

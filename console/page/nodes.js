@@ -3,7 +3,11 @@ const READ_MS = 6000
 // Without a leader, reads hang. They would take all six connections that a browser opens to a node.
 const UNREADY_READ_MS = 1000
 const CLUSTER_READ_MS = 3000
-const BEST_FIRST = ['ready', 'waiting', 'foreign', 'down']
+const BEST_FIRST = ['ready', 'waiting', 'foreign', 'unlisted', 'down']
+
+/** @type {Set<string>} origins that the page's content security policy lacks, such as that of a member added since */
+const unlisted = new Set()
+addEventListener('securitypolicyviolation', ({ blockedURI }) => unlisted.add(URL.parse(blockedURI)?.origin))
 
 /**
  * Reads a path once. An error has the `reason` of the node, and is `refused` if asking again will
@@ -11,7 +15,8 @@ const BEST_FIRST = ['ready', 'waiting', 'foreign', 'down']
  *
  * @typedef {(path: string, query?: Record<string, unknown>, signal?: AbortSignal) => Promise<any>} Get
  *
- * @typedef {'ready' | 'waiting' | 'foreign' | 'down'} State a foreign node answers, but not to pages of this origin
+ * @typedef {'ready' | 'waiting' | 'foreign' | 'unlisted' | 'down'} State a foreign node answers, but not to pages of this origin,
+ *   and the page may not call an unlisted node
  */
 
 /**
@@ -102,6 +107,7 @@ const askForMembers = (url) => fetch(`${url}/console/members.json`, { signal: Ab
 
 /** @type {(url: string) => Promise<State>} */
 async function ask(url) {
+  if (unlisted.has(URL.parse(url)?.origin)) return 'unlisted'
   const init = { signal: AbortSignal.timeout(ANSWER_MS), cache: 'no-store' }
   try {
     return (await fetch(`${url}/readyz`, init)).ok ? 'ready' : 'waiting'

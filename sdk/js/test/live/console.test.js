@@ -53,6 +53,20 @@ describe('the console', skipFor(missingForBrowser()), () => {
       cluster?.end()
     })
 
+    test('links to a member that was added after the page had loaded, if no other answers', async (t) => {
+      const page = await browser.newPage()
+      t.after(() => page.close())
+      const added = cluster.nodes.n2.replace('127.0.0.1', 'localhost') // the policy lacks this origin
+      await page.route('**/members.json', (route) => route.fulfill({ json: { members: [added] } }))
+      await page.goto(`${cluster.nodes.n1}/console/`)
+      await signIn(page, admin)
+      await page.locator('#dashboard').waitFor()
+      await page.route(/readyz|livez/, (route) => route.abort())
+      assert.equal(await page.getByRole('link', { name: 'Open its console' }).getAttribute('href'), `${added}/console/`)
+      await page.unroute(/readyz|livez/)
+      await page.locator('#connection.ready').waitFor()
+    })
+
     test('asks for a token, and changes counters by keyboard', async (t) => {
       const page = await open(t, cluster.nodes.n1)
       await page.getByText('tally token --secret-file').waitFor()
