@@ -10,10 +10,13 @@ const CLOSING_MS = 5000
 
 /** @typedef {import('./platform.js').Connection} Connection */
 
+// Earlier versions of undici, which Electron can contain, have another interface and default to HTTP/1.1.
+const UNDICI_MIN = 8
+
 /** Returns a built-in module of Node.js, or undefined in other runtimes, including those that imitate it. */
 function builtin(/** @type {string} */ name) {
   const { process, Deno, Bun } = /** @type {any} */ (globalThis)
-  return Deno || Bun || !process?.versions?.undici ? undefined : process.getBuiltinModule?.(name)
+  return !Deno && !Bun && Number.parseInt(process?.versions?.undici) >= UNDICI_MIN ? process.getBuiltinModule?.(name) : undefined
 }
 
 /**
