@@ -35,3 +35,16 @@ func TestJavaReadme(t *testing.T) {
 		}
 	}
 }
+
+// TestJavaRareCases: the client neither hides a write's outcome, nor watches a replaced cluster for ever.
+func TestJavaRareCases(t *testing.T) {
+	need.Program(t, "javac")
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "bash", "-c", `export CLASSPATH=$0$(printf ':/usr/share/java/jackson-%s.jar' core databind annotations) &&
+		javac -d "$0" java/Tally.java testdata/RareCases.java && exec java RareCases`, t.TempDir())
+	want := "no scheme: IllegalArgumentException\nwatch: Refused\nwrite: Refused\nwrite with hidden attempts: OutcomeUnknown\n"
+	if output, err := cmd.CombinedOutput(); err != nil || string(output) != want {
+		t.Fatalf("%v\n%s", err, output)
+	}
+}

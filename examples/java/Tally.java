@@ -60,7 +60,7 @@ public final class Tally {
     public final boolean temporary;
 
     private OutcomeUnknown(String idempotencyKey, String cause, boolean temporary) {
-      super("the write with the key " + idempotencyKey + " may have been applied; " + cause);
+      super("the write with the key " + idempotencyKey + " may have been applied by one of its attempts; " + cause);
       this.idempotencyKey = idempotencyKey;
       this.temporary = temporary;
     }
@@ -108,6 +108,12 @@ public final class Tally {
    */
   public Tally(List<String> endpoints, Supplier<String> token, Duration timeout) {
     if (endpoints.isEmpty()) throw new IllegalArgumentException("pass at least one node's URL");
+    // A malformed URL must fail now, and not in a failover, where it would hide a write's outcome.
+    for (String url : endpoints) {
+      if (!url.matches("https?://[^,]+") || URI.create(url).getHost() == null) {
+        throw new IllegalArgumentException(url + " is not one URL like http://10.0.0.1:8101");
+      }
+    }
     this.endpoints = List.copyOf(endpoints);
     this.token = token;
     this.timeout = timeout;
@@ -115,7 +121,9 @@ public final class Tally {
 
   /** Applies operations atomically and exactly once, and returns one result for each. */
   public JsonNode batch(List<?> operations) throws Refused, OutcomeUnknown {
-    return write(newUuidV7(), operations, false);
+    // With this property, HttpClient makes attempts of its own, whose outcome we never see.
+    boolean hiddenAttempts = System.getProperty("jdk.httpclient.enableAllMethodRetry") != null;
+    return write(newUuidV7(), operations, hiddenAttempts);
   }
 
   /** Repeats a batch that has ended with OutcomeUnknown. Pass the same operations. */
@@ -136,6 +144,7 @@ public final class Tally {
   /**
    * Passes each event of a group to the listener, through any outage, until the thread is
    * interrupted. The first event is a "reset" with all counters, and others can follow later.
+   * After a restore, it throws Refused with the code "wrong_cluster".
    */
   public void watch(String group, Consumer<JsonNode> listener) throws Refused, InterruptedException {
     String path = "/v1/watch?wait=" + POLL_WAIT.toSeconds() + "s&group="
@@ -147,7 +156,7 @@ public final class Tally {
         page.get("events").forEach(listener);
         position = "&cursor=" + page.get("cursor").asText();
       } catch (Refused refused) {
-        if (!refused.temporary) throw refused;
+        if (!refused.temporary || refused.code.equals("wrong_cluster")) throw refused;
         Thread.sleep(1000);
       }
     }
@@ -185,7 +194,7 @@ public final class Tally {
         inDoubt = !coversAll && (inDoubt || !attempt.body().path("definite").asBoolean());
         if (attempt.temporary() && pause(attempt, retries, deadline)) continue;
         Refused refused = new Refused(attempt);
-        if (inDoubt) throw new OutcomeUnknown(key, refused.getMessage(), refused.temporary);
+        if (inDoubt) throw new OutcomeUnknown(key, "last error: " + refused.getMessage(), refused.temporary);
         throw refused;
       }
     } catch (InterruptedException e) {
@@ -227,7 +236,7 @@ public final class Tally {
       request.header("Content-Type", "application/json").POST(HttpRequest.BodyPublishers.ofByteArray(body));
     }
     if (key != null) request.header("Idempotency-Key", key);
-    if (!bearer.isEmpty()) request.header("Authorization", "Bearer " + bearer);
+    if (!bearer.isEmpty()) request.header("Authorization", "Bearer " + bearer.strip());
     if (clusterId.get() != null) request.header("X-Tally-Cluster", clusterId.get());
 
     // HttpRequest's own timeout ends with the headers, so a node could still hang in the body.
