@@ -44,8 +44,8 @@ Exit codes:
 // commonFlags are the flags of the short help page, by the titles of its sections. They include all
 // that the tutorial and the production checklist use.
 var commonFlags = []struct{ title, names string }{
-	{"This node", "node-id data-dir http-addr advertise-http-url peer-addr redis-addr config"},
-	{"Cluster", "initial-cluster join peer-tls-ca peer-tls-cert peer-tls-key backup-to"},
+	{"This node", "node-id data-dir http-addr advertise-http-url peer-addr redis-addr state-bytes-max config"},
+	{"Cluster", "initial-cluster join peer-tls-ca peer-tls-cert peer-tls-key backup-to backup-endpoint"},
 	{"Clients", "identity jwt-secret-file user-rules-file guest-secret-file http-tls-cert http-tls-key tls-terminated trusted-proxy " +
 		"cors-origin socket-requests insecure"},
 	{"Instead of running a node", "check help-all"},
@@ -63,7 +63,8 @@ func shortHelp(groups []flagGroup) string {
 		}
 		common = append(common, flagGroup{Title: section.title, Flags: flags})
 	}
-	return helpPage(common, "These are the common settings. For all settings, their environment variables and the exit codes,\n"+
+	return helpPage(common, "To create certificates and tokens, see: tally certs --help, tally token --help\n\n"+
+		"These are the common settings. For all settings, their environment variables and the exit codes,\n"+
 		"run: tally serve --help-all\n")
 }
 
