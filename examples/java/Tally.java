@@ -187,11 +187,12 @@ public final class Tally {
       for (int retries = 0; ; retries++) {
         Attempt attempt = send("/v1/batch", body, key, bearer, Duration.ZERO);
         if (attempt.status() == 200) return attempt.body().get("results");
-        // An error has a revision if the cluster has looked up the key, so it covers all attempts,
-        // unless the key turned out to belong to a write that looked different.
+        // An error has a revision if the cluster has looked up the key, so it covers all attempts.
         boolean coversAll = attempt.body().path("revision").asLong() > 0
             && !attempt.code().startsWith("idempotency_key_") && !attempt.temporary();
         inDoubt = !coversAll && (inDoubt || !attempt.body().path("definite").asBoolean());
+        // Only this write has the key, so an attempt has arrived before, perhaps resent by a proxy.
+        inDoubt |= attempt.code().equals("idempotency_key_reused");
         if (attempt.temporary() && pause(attempt, retries, deadline)) continue;
         Refused refused = new Refused(attempt);
         if (inDoubt) throw new OutcomeUnknown(key, "last error: " + refused.getMessage(), refused.temporary);
