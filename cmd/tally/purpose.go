@@ -87,7 +87,7 @@ func explainPurpose(c *cobra.Command, args []string, err error) error {
 		}
 	})
 	if slices.Contains(args, "-") {
-		command += " <BACKUP"
+		command.WriteString(" <BACKUP")
 	}
 	var text strings.Builder
 	for _, ids := range doubt.Choices {
