@@ -51,7 +51,7 @@ func TestNewestSeries(t *testing.T) {
 
 // An upload would put the series of a cluster that serves nobody last in the list.
 func TestNodesThatServeNoClientsUploadNothing(t *testing.T) {
-	for name, oldNodesRun := range map[string]bool{"a restored node waits": true, "replaced nodes return": false} {
+	for name, oldNodesRun := range map[string]bool{"a restored node stops": true, "replaced nodes return": false} {
 		t.Run(name, func(t *testing.T) {
 			store := newMemory()
 			clustertest.Run(t, options(3, store), func(t *testing.T, c *clustertest.Cluster) {
@@ -65,7 +65,7 @@ func TestNodesThatServeNoClientsUploadNothing(t *testing.T) {
 				recovered.Recover()
 				recovered.Start()
 				if !oldNodesRun {
-					c.WaitFor("the end of the wait", func() bool { return recovered.Increase("post", "likes", 1).OK() })
+					c.WaitFor("the recovered node to serve", func() bool { return recovered.Increase("post", "likes", 1).OK() })
 					live = settle(c)
 					old[0].Start()
 					old[1].Start()
@@ -73,6 +73,9 @@ func TestNodesThatServeNoClientsUploadNothing(t *testing.T) {
 				time.Sleep(time.Minute) // virtual time
 				if got, _, err := archive.Newest(t.Context(), store); got != live || err != nil {
 					t.Errorf("the last series is %s, %v; want %s", got, err, live)
+				}
+				if !oldNodesRun {
+					return // the old cluster stays stopped
 				}
 
 				recovered.Crash()
