@@ -9,7 +9,8 @@ skip_one_set_aside() {
   set_aside 1 2
   await "the forgotten node has no leader" has_no_leader 3
   documented 1 "${step2[@]}"
-  await "the old node says what to do" status_says 3 'has replaced its cluster.*tally set-aside'
+  await "the old node says what to do" log_says 3 'has replaced its cluster.*tally set-aside'
+  refuses_writes 3 'has replaced its cluster'
   stops 3 "${step3[@]}"
   printed 'holds the data of n3'
   set_aside 3
@@ -176,10 +177,14 @@ paste_and_leave() { # $1: number of the machine, then the arguments of adapted
   on "$1" timeout 5m bash -c "$commands" >/dev/null 2>&1 &
 }
 
-# status_says looks for a text in the line of "systemctl status" that the node writes, and in the log.
+# status_says looks for a text in the line of "systemctl status" that a node writes until it is ready
+# for the first time, and in the log.
 status_says() { # $1: number of the machine, $2: pattern
-  on "$1" systemctl status --full tally | grep -- "Status: .*$2" &&
-    on "$1" sh -c 'journalctl "_SYSTEMD_INVOCATION_ID=$(systemctl show --value -p InvocationID tally)"' | grep -q -- "$2"
+  on "$1" systemctl status --full tally | grep -- "Status: .*$2" && log_says "$@"
+}
+
+log_says() { # $1: number of the machine, $2: pattern
+  on "$1" sh -c 'journalctl "_SYSTEMD_INVOCATION_ID=$(systemctl show --value -p InvocationID tally)"' | grep -q -- "$2"
 }
 
 refuses_writes() { # $1: number of the machine, $2: pattern of the reason
