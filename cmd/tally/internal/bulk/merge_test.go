@@ -100,7 +100,7 @@ func TestMergeAgainstTheModel(t *testing.T) {
 			file += fmt.Sprintf("%s,%s,%s,1\n", p.group, key, user)
 		}
 		for {
-			_, err := Merge{Table: parse(t, file), Cluster: p, Keys: vote, ID: "a"}.Write(t.Context(), noProgress)
+			_, err := Merge{Table: parse(t, file), Cluster: p, Keys: vote, ID: p.group}.Write(t.Context(), noProgress)
 			if err == nil {
 				break
 			}
@@ -118,7 +118,7 @@ func TestMergeAgainstTheModel(t *testing.T) {
 			p.change(counter.Operation{Kind: counter.Withdraw, Contributor: user, Keys: []string{"yes", "no"}})
 			delete(p.votes, user)
 		}
-		merged, err := Merge{Table: parse(t, file), Cluster: calls, Keys: vote, ID: "a"}.Write(t.Context(), noProgress)
+		merged, err := Merge{Table: parse(t, file), Cluster: calls, Keys: vote, ID: p.group}.Write(t.Context(), noProgress)
 		if want := (Merged{Repeated: voters + 1}); merged != want || err != nil {
 			t.Errorf("seed %d: got %+v, %v, want %+v", seed, merged, err, want)
 		}
