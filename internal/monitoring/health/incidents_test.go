@@ -147,7 +147,7 @@ func incidents() []incident {
 				s.Node("n3").Crash()
 				s.WaitFor("the removal", func() bool { return s.Node("n1").RemoveMember("n3").OK() })
 			},
-			findings: []string{"two_voters"}, alerts: []string{"TallyNodeDown n3", "TallyTwoVoters"},
+			findings: []string{"two_voters", "unknown_address"}, alerts: []string{"TallyNodeDown n3", "TallyTwoVoters"},
 		},
 		{
 			name: "the leader dies", section: "A node is down or paused",
