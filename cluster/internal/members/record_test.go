@@ -52,7 +52,7 @@ func TestUpgradeStopsOnlyARestoredNodeThatHasNeverServed(t *testing.T) {
 			}
 			must(memory.Set(recordKey, []byte(c.record)))
 			must(memory.Set(earlierRecordKey, []byte(c.earlier)))
-			facts := lifecycle.Facts{Intent: lifecycle.Intent{ID: "n1"}, Local: lifecycle.Local{LastIndex: start, Servers: servers}}
+			facts := lifecycle.Facts{ID: "n1", LastIndex: start, Servers: servers}
 			for range 2 { // the second start reads what the first has saved
 				record, err := beginRecord(store, facts)
 				must(err)
