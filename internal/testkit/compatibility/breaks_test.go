@@ -20,7 +20,7 @@ var intendedBreaks = map[string][]intendedBreak{
 	"TestTally": {{"flag tally import --low-memory", "leave out `--low-memory`"}},
 	"TestOpenAPI": {
 		{`.restore = "waiting"`, "The value `waiting` of `restore`"},
-		{`application/problem+json .code = "`, "`Problem.code` is a plain string"},
+		{` .code = "`, "`Problem.code` is a plain string"},
 	},
 }
 
