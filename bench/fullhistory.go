@@ -115,7 +115,8 @@ func (g *generatedHistory) generate(ctx context.Context, from, last uint64, size
 		if g.bytes.Load() < size {
 			events = next(at, g.timeOf(at))
 		}
-		if h.Publish(at, events); at%((last-from)/100+1) == 0 { // a history drops what waits for its disk too long
+		h.Publish(at, events)
+		if at%((last-from)/100+1) == 0 { // a history drops what waits for its disk too long
 			h.Sync(ctx)
 		}
 	}

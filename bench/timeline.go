@@ -134,7 +134,8 @@ func (t *timelines) allReports(ctx context.Context) error {
 	err := reports.Wait()
 	took := time.Since(began)
 	stop()
-	if writer.Wait(); err != nil {
+	writer.Wait()
+	if err != nil {
 		return err
 	}
 	fmt.Printf("\n%d timelines of the whole history at once, during these writes: all answered after %.1f s\n", liveStreams, took.Seconds())

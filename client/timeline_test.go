@@ -74,7 +74,8 @@ func TestSlowTimelinesAreSentOnceAndDelayNoWrite(t *testing.T) {
 		if _, err := c.Increase(t.Context(), "room", amounts{"likes": 1}); err != nil || time.Since(began) > time.Second {
 			t.Errorf("a write has taken %v: %v", time.Since(began), err)
 		}
-		if calls.Wait(); len(s.requests()) != reports+1 || time.Since(began) != counter.TimelineTimeout {
+		calls.Wait()
+		if len(s.requests()) != reports+1 || time.Since(began) != counter.TimelineTimeout {
 			t.Errorf("%d requests have taken %v", len(s.requests()), time.Since(began))
 		}
 	})

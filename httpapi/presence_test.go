@@ -90,7 +90,8 @@ func TestEachWayToEndAPresence(t *testing.T) {
 			way.visit(way.name)
 			time.Sleep(time.Second)
 			wantViewers(t, n, way.name, 1)
-			if time.Sleep(soon - time.Second); !way.leaves {
+			time.Sleep(soon - time.Second)
+			if !way.leaves {
 				wantViewers(t, n, way.name, 1)
 				time.Sleep(presentTTL)
 			}

@@ -253,7 +253,8 @@ func TestDeletedNameLeavesTheFiles(t *testing.T) {
 						case 36:
 							away.Start()
 						}
-						if a.pass(1); !idle {
+						a.pass(1)
+						if !idle {
 							a.like()
 						}
 					}
@@ -344,10 +345,12 @@ func TestIdleClusterEmptiesTheIdempotencyTable(t *testing.T) {
 		hasKeys := func(count int) bool {
 			return bytes.Contains(n.Do(http.MethodGet, "/metrics", "").Body, fmt.Appendf(nil, "\ntally_fsm_idempotency_keys %d\n", count))
 		}
-		if a.pass(23); !hasKeys(600) {
+		a.pass(23)
+		if !hasKeys(600) {
 			t.Error("results were evicted within a day")
 		}
-		if a.pass(5); !hasKeys(0) {
+		a.pass(5)
+		if !hasKeys(0) {
 			t.Error("results are left after 28 hours")
 		}
 	})
