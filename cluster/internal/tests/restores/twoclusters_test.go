@@ -260,6 +260,7 @@ func TestRestoreOnATestMachineDisturbsNothing(t *testing.T) {
 		// The settings of n1 and n2 still name the machine, but no voter has its address.
 		n1, n2, n3 := d.Node("n1"), d.Node("n2"), d.Node("n3")
 		n4 := d.replaceThird("n4")
+		time.Sleep(noticed) // until a node has seen its first leader, it calls all listed addresses
 		d.Isolate(n3)
 		d.restoreOnTestMachine(n3, n4)
 		d.wantUndisturbed(n1, n2, n4, n3)
