@@ -18,9 +18,11 @@ function client(t, node, /** @type {object} */ options = { userID: 'ann' }) {
 
 const range = (/** @type {number} */ length) => [...Array(length).keys()]
 /** The counter n of the group "7" is 7. @param {any} part */
-function resultOf({ group, ranking, user }) {
+function resultOf({ group, ranking, contributors, hold, user }) {
   if (group === 'secret') return { error: { type: 'urn:tally:error:forbidden', code: 'forbidden', status: 403, definite: true } }
   if (ranking) return { name: ranking, revision: 1, count: 0, entries: [] }
+  if (contributors) return { group, key: contributors, revision: 1, count: 0, entries: [] }
+  if (hold) return { group, revision: 1, holds: [] }
   return { group, revision: 1, counters: { n: group }, ...(user && { contributions: { n: { value: '1', counter: group, contributors: 1 } } }) }
 }
 
@@ -50,6 +52,27 @@ test('reads of one moment are one query, and each has its own result', async (t)
   assert.deepEqual([counters, again, top.name, secret.reason], [{ n: 7 }, { n: 7 }, 'top', 'forbidden'])
   assert.deepEqual(query.results.map((result) => result.error?.reason ?? result.counters), [{ n: 8 }, 'forbidden'])
   assert.deepEqual(sizes(node), [54])
+})
+
+test('pages of rankings, contributions and holds share a query', async (t) => {
+  const node = await FakeNode.start(t, [], reading)
+  const tally = client(t, node)
+  await Promise.all([
+    tally.contributors('1', 'n'),
+    tally.contributors('1', 'n', { limit: 1, around: 'bob' }),
+    tally.ranking('top', { limit: 50, order: 'asc' }),
+    tally.contributions('2'),
+    tally.contribution('2', 'n', { user: 'bob' }),
+    tally.getHold('3', 'h'),
+  ])
+  assert.deepEqual(node.received.map(({ body }) => body?.reads), [[
+    { group: '1', contributors: 'n' },
+    { group: '1', contributors: 'n', limit: 1, around: 'bob' },
+    { ranking: 'top', limit: 50, order: 'asc' },
+    { group: '2', user: 'ann' },
+    { group: '2', keys: ['n'], user: 'bob' },
+    { group: '3', hold: 'h' },
+  ]])
 })
 
 test('outside a page, reads that wait for another one begin when it ends', async (t) => {
