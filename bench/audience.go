@@ -12,6 +12,7 @@ import (
 
 	"tally/bench/internal/proc"
 	"tally/bench/internal/turns"
+	"tally/bench/internal/wire"
 	"tally/internal/launch"
 	"tally/internal/launch/load"
 )
@@ -34,7 +35,7 @@ type venue struct {
 	proxy    *launch.Node   // nil if there is none
 	open     door
 	// like returns what sends a like. total is the number of likes with this one.
-	like func(total func() int64) sender
+	like func(total func() int64) wire.Sender
 }
 
 // figures are the results of a show.

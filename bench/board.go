@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tally/bench/internal/rig"
+	"tally/bench/internal/wire"
 	"tally/counter"
 	"tally/internal/launch"
 )
@@ -39,7 +40,7 @@ func uuid(number int) string {
 func (b board) fill(ctx context.Context, addr, format string, batch func(entries []string) []byte, read func(*bufio.Reader) error) error {
 	const prime = 2654435761 // greater than any size, so each number occurs once
 	senders, ctx := errgroup.WithContext(ctx)
-	send := over([]string{addr}, filledBatches, func(first int) []byte {
+	send := wire.Over([]string{addr}, filledBatches, func(first int) []byte {
 		entries := make([]string, min(counter.BatchOperationsMax, b.size-first))
 		for i := range entries {
 			entries[i] = fmt.Sprintf(format, b.id(int(uint64(first+i)*prime%uint64(b.size))), 1+rand.IntN(1000))
@@ -59,24 +60,26 @@ func (b board) fill(ctx context.Context, addr, format string, batch func(entries
 }
 
 func (b board) contribute(ctx context.Context, n *launch.Node) error {
-	return b.fill(ctx, n.HTTPAddr, `{"op":"contribute","group":"stream","user":"%s","counters":{"gifts":%d}}`, batchRequest, readHTTP)
+	return b.fill(ctx, n.HTTPAddr, `{"op":"contribute","group":"stream","user":"%s","counters":{"gifts":%d}}`, batchRequest, wire.ReadHTTP)
 }
 
 func (b board) setGroups(ctx context.Context, n *launch.Node) error {
-	return b.fill(ctx, n.HTTPAddr, `{"op":"set","group":"%s","counters":{"viewers":%d}}`, batchRequest, readHTTP)
+	return b.fill(ctx, n.HTTPAddr, `{"op":"set","group":"%s","counters":{"viewers":%d}}`, batchRequest, wire.ReadHTTP)
 }
 
 func (b board) addMembers(ctx context.Context, n *launch.Node) error {
 	return b.fill(ctx, n.RedisAddr, "%[2]d %[1]s", func(members []string) []byte {
 		return []byte("ZADD board " + strings.Join(members, " ") + "\r\n")
-	}, readRedis)
+	}, wire.ReadRedis)
 }
 
 // rankGroups declares a ranking of the groups, and waits until it is built.
 func (b board) rankGroups(ctx context.Context, n *launch.Node) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	declare := overHTTP(func(int) []byte { return httpRequest(http.MethodPut, rankingPath, `{"prefix":"","key":"viewers"}`) })
+	declare := overHTTP(func(int) []byte {
+		return wire.HTTPRequest(http.MethodPut, rankingPath, `{"prefix":"","key":"viewers"}`)
+	})
 	if err := declare(1, n.HTTPAddr)(ctx, 0); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"tally/bench/internal/proc"
 	"tally/bench/internal/turns"
+	"tally/bench/internal/wire"
 	"tally/internal/launch"
 	"tally/internal/launch/load"
 )
@@ -18,7 +19,7 @@ const (
 )
 
 // load sends requests for one turn: in a closed loop if the rate is 0, otherwise in an open loop.
-func (b *bench) load(ctx context.Context, workers int, rate float64, send sender) (load.Report, error) {
+func (b *bench) load(ctx context.Context, workers int, rate float64, send wire.Sender) (load.Report, error) {
 	report, err := load.Run(ctx, load.Config{
 		Workers: workers, Rate: rate, Warmup: warmup, Duration: b.duration, Drain: drain,
 		Call: send, Classify: error.Error,

@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+
+	"tally/bench/internal/wire"
 )
 
 // A door opens the stream of a viewer, in its first or a later attempt. The stream ends with ctx.
@@ -96,5 +98,5 @@ func overHTTP2(addr string, request func(viewer int) []byte) door {
 // streamRequest is httpRequest for a stream, with further header lines.
 func streamRequest(method, path, body string, header ...string) []byte {
 	lines := strings.Join(slices.Concat([]string{"", "Accept: text/event-stream"}, header, []string{""}), "\r\n")
-	return bytes.Replace(httpRequest(method, path, body), []byte("\r\n"), []byte(lines), 1)
+	return bytes.Replace(wire.HTTPRequest(method, path, body), []byte("\r\n"), []byte(lines), 1)
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"tally/bench/internal/rig"
+	"tally/bench/internal/wire"
 )
 
 // etcd starts three members of etcd with default settings.
@@ -42,7 +43,7 @@ func overGRPC(method string, message func(key string) string) request {
 		transport.Protocols.SetUnencryptedHTTP2(true)
 		clients[i].Transport = transport
 	}
-	return func(connections int, addrs ...string) sender {
+	return func(connections int, addrs ...string) wire.Sender {
 		// Each member has its share of the requests, so that one which hangs does not hold up all.
 		free := make(chan string, connections*len(addrs))
 		for i := range cap(free) {
@@ -51,7 +52,7 @@ func overGRPC(method string, message func(key string) string) request {
 		return func(ctx context.Context, number int) error {
 			addr := <-free
 			defer func() { free <- addr }()
-			ctx, cancel := context.WithTimeout(ctx, replyTimeout)
+			ctx, cancel := context.WithTimeout(ctx, wire.ReplyTimeout)
 			defer cancel()
 			return callOverGRPC(ctx, &clients[number%len(clients)], addr, method, message(group(number%groups)))
 		}

@@ -17,6 +17,7 @@ import (
 
 	"tally/bench/internal/rig"
 	"tally/bench/internal/turns"
+	"tally/bench/internal/wire"
 	"tally/counter"
 	"tally/internal/launch"
 	"tally/internal/launch/load"
@@ -124,7 +125,7 @@ func (b *bench) oldCursors(ctx context.Context) error {
 			return err
 		}
 		poll := overHTTP(func(int) []byte {
-			return httpRequest(http.MethodGet, changesPath(fmt.Sprint(first+rand.Uint64N((last-first)/2))), "")
+			return wire.HTTPRequest(http.MethodGet, changesPath(fmt.Sprint(first+rand.Uint64N((last-first)/2))), "")
 		})
 		contenders = append(contenders, turns.Contender{Name: fmt.Sprint(events, " events"), Turn: func(ctx context.Context) (load.Report, error) {
 			return b.load(ctx, 1, 0, poll(1, n.HTTPAddr))

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"tally/bench/internal/turns"
+	"tally/bench/internal/wire"
 	"tally/counter"
 	"tally/internal/launch/load"
 )
@@ -72,7 +73,7 @@ func (b *bench) filledWithTenants(ctx context.Context, name string, size int, fl
 	}
 	s.requests["batch"] = overHTTP(func(number int) []byte { return batches[number%len(batches)] })
 	s.requests["increase"] = overHTTP(func(number int) []byte {
-		return httpRequest(http.MethodPost, "/v1/groups/"+tenantGroup(number%size)+"/counters/likes/increase", "")
+		return wire.HTTPRequest(http.MethodPost, "/v1/groups/"+tenantGroup(number%size)+"/counters/likes/increase", "")
 	})
 	err = fill(ctx, s.Nodes[0], size, func(i int) counter.Operation {
 		return counter.Operation{Kind: counter.Set, Group: tenantGroup(i), Counters: []counter.Counter{{Key: "likes", Value: 1}}}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"tally/bench/internal/wire"
 	"tally/internal/launch"
 )
 
@@ -34,51 +35,21 @@ func (b *bench) redis(ctx context.Context) (*target, error) {
 	s := &target{
 		Name: "redis, one node", Nodes: nodes,
 		leader: func(context.Context) (int, error) { return 0, nil },
-		requests: map[string]request{"increase": func(connections int, addrs ...string) sender {
-			return over(addrs, connections, func(number int) []byte {
+		requests: map[string]request{"increase": func(connections int, addrs ...string) wire.Sender {
+			return wire.Over(addrs, connections, func(number int) []byte {
 				return fmt.Appendf(nil, "HINCRBY %s likes 1\r\n", group(number%groups))
-			}, readRedis)
+			}, wire.ReadRedis)
 		}},
 	}
 	return s, s.await(ctx, nodes...)
-}
-
-// redisCommand returns the bytes that client libraries send for a command.
-func redisCommand(words ...string) []byte {
-	command := fmt.Appendf(nil, "*%d\r\n", len(words))
-	for _, word := range words {
-		command = fmt.Appendf(command, "$%d\r\n%s\r\n", len(word), word)
-	}
-	return command
-}
-
-// readRedis reads a reply, which must be an integer, a string, or an array of them. Null and an
-// empty array are errors, because they would mean that a read has found nothing.
-func readRedis(r *bufio.Reader) error {
-	line, err := r.ReadString('\n')
-	if err != nil {
-		return err
-	}
-	switch length, _ := strconv.Atoi(strings.TrimSpace(line[1:])); {
-	case line[0] == ':':
-	case line[0] == '$' && length >= 0:
-		_, err = r.Discard(length + len("\r\n"))
-	case line[0] == '*' && length > 0:
-		for i := 0; i < length && err == nil; i++ {
-			err = readRedis(r)
-		}
-	default:
-		err = fmt.Errorf("redis: %s", strings.TrimSpace(line))
-	}
-	return err
 }
 
 // usedMemory returns the bytes that Redis has allocated.
 func usedMemory(ctx context.Context, n *launch.Node) (bytes float64, err error) {
 	ctx, cancel := context.WithCancel(ctx) // closes the connection
 	defer cancel()
-	c := connection{addr: n.RedisAddr}
-	err = c.send(ctx, []byte("INFO memory\r\n"), func(r *bufio.Reader) error {
+	c := wire.Connection{Addr: n.RedisAddr}
+	err = c.Send(ctx, []byte("INFO memory\r\n"), func(r *bufio.Reader) error {
 		for {
 			line, err := r.ReadString('\n')
 			if err != nil {

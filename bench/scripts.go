@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"tally/bench/internal/turns"
+	"tally/bench/internal/wire"
 	"tally/internal/launch/load"
 )
 
@@ -60,8 +61,8 @@ func (b *bench) scripts(ctx context.Context) error {
 		var contenders []turns.Contender
 		for _, s := range systems {
 			contenders = append(contenders,
-				b.limiter(w, s, "INCR", func(key string) []byte { return redisCommand("INCR", "plain:"+key) }),
-				b.limiter(w, s, "script", func(key string) []byte { return redisCommand("EVALSHA", sha, "1", "limit:"+key, "1000") }))
+				b.limiter(w, s, "INCR", func(key string) []byte { return wire.RedisCommand("INCR", "plain:"+key) }),
+				b.limiter(w, s, "script", func(key string) []byte { return wire.RedisCommand("EVALSHA", sha, "1", "limit:"+key, "1000") }))
 		}
 		if err := b.compare(ctx, fmt.Sprintf("%s: %s, over %d connections", w, w.what, scriptConnections), contenders); err != nil {
 			return err
@@ -94,17 +95,17 @@ func (b *bench) limiter(w scriptWork, s *target, name string, command func(key s
 			}
 		}
 		for _, n := range s.Nodes { // as each instance of a program does when it starts
-			c := connection{addr: n.RedisAddr}
-			if err := c.send(ctx, redisCommand("SCRIPT", "LOAD", fixedWindow), readRedis); err != nil {
+			c := wire.Connection{Addr: n.RedisAddr}
+			if err := c.Send(ctx, wire.RedisCommand("SCRIPT", "LOAD", fixedWindow), wire.ReadRedis); err != nil {
 				return load.Report{}, err
 			}
 		}
 		return withLeaderCPU(cpu, s.Nodes[leader], func() (load.Report, int, error) {
 			var sent atomic.Int64
-			report, err := b.load(ctx, scriptConnections, 0, over(addrs, 1, func(number int) []byte {
+			report, err := b.load(ctx, scriptConnections, 0, wire.Over(addrs, 1, func(number int) []byte {
 				sent.Add(1)
 				return requests[number%len(requests)]
-			}, readRedis))
+			}, wire.ReadRedis))
 			return report, int(sent.Load()), err
 		})
 	}}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"tally/bench/internal/rig"
+	"tally/bench/internal/wire"
 	"tally/client"
 	"tally/counter"
 	"tally/internal/launch"
@@ -82,7 +83,7 @@ func tallyRequests() map[string]request {
 		"hot":      overHTTP(increase(1)),
 		"batch":    overHTTP(increaseBatch()),
 		"read": overHTTP(func(number int) []byte {
-			return httpRequest(http.MethodGet, "/v1/groups/"+group(number%groups)+"/counters", "")
+			return wire.HTTPRequest(http.MethodGet, "/v1/groups/"+group(number%groups)+"/counters", "")
 		}),
 	}
 }
@@ -100,12 +101,12 @@ func group(number int) string { return fmt.Sprintf("group:%07d", number) }
 // increase increases one counter in each of the first n groups.
 func increase(n int) func(number int) []byte {
 	return func(number int) []byte {
-		return httpRequest(http.MethodPost, "/v1/groups/"+group(number%n)+"/counters/likes/increase", "")
+		return wire.HTTPRequest(http.MethodPost, "/v1/groups/"+group(number%n)+"/counters/likes/increase", "")
 	}
 }
 
 func batchRequest(operations []string) []byte {
-	return httpRequest(http.MethodPost, "/v1/batch", `{"operations":[`+strings.Join(operations, ",")+`]}`)
+	return wire.HTTPRequest(http.MethodPost, "/v1/batch", `{"operations":[`+strings.Join(operations, ",")+`]}`)
 }
 
 // increaseBatch increases a counter in each of 100 groups. The requests are long, so they are created

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"tally/bench/internal/rig"
+	"tally/bench/internal/wire"
 	"tally/internal/launch"
 )
 
@@ -19,7 +20,14 @@ type target struct {
 }
 
 // request opens connections to each address, and returns a function that sends requests over them.
-type request func(connections int, addrs ...string) sender
+type request func(connections int, addrs ...string) wire.Sender
+
+// overHTTP returns a request type that sends content and expects status 200.
+func overHTTP(content func(number int) []byte) request {
+	return func(connections int, addrs ...string) wire.Sender {
+		return wire.Over(addrs, connections, content, wire.ReadHTTP)
+	}
+}
 
 const (
 	startTimeout  = time.Minute

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"tally/bench/internal/rig"
+	"tally/bench/internal/wire"
 	"tally/internal/access/identity"
 	"tally/internal/launch"
 	"tally/internal/system/certs"
@@ -58,11 +59,11 @@ func (b *bench) plainVenue(ctx context.Context) (*venue, error) {
 	return &venue{
 		nodes: nodes, measured: nodes[0],
 		open: overHTTP1(toFirst([]string{nodes[0].HTTPAddr, nodes[1].HTTPAddr, nodes[2].HTTPAddr}, false), func(int) []byte { return request }),
-		like: func(total func() int64) sender {
-			return over([]string{nodes[2].HTTPAddr}, writers, func(int) []byte {
+		like: func(total func() int64) wire.Sender {
+			return wire.Over([]string{nodes[2].HTTPAddr}, writers, func(int) []byte {
 				total()
-				return httpRequest("POST", "/v1/groups/live/counters/likes/increase", "")
-			}, readHTTP)
+				return wire.HTTPRequest("POST", "/v1/groups/live/counters/likes/increase", "")
+			}, wire.ReadHTTP)
 		},
 	}, nil
 }
@@ -121,10 +122,10 @@ func (b *bench) pageVenue(ctx context.Context, by carrier) (*venue, error) {
 		s.nodes, s.open = append(s.nodes, s.proxy), overHTTP2(s.proxy.HTTPAddr, request)
 	}
 	leader := s.nodes[2].HTTPAddr
-	s.like = func(total func() int64) sender {
-		return over([]string{leader}, writers, func(int) []byte {
-			return httpRequest("POST", fmt.Sprintf("/v1/groups/live/counters/likes/contributions/viewer-%d/increase", total()%int64(b.viewers)), "")
-		}, readHTTP)
+	s.like = func(total func() int64) wire.Sender {
+		return wire.Over([]string{leader}, writers, func(int) []byte {
+			return wire.HTTPRequest("POST", fmt.Sprintf("/v1/groups/live/counters/likes/contributions/viewer-%d/increase", total()%int64(b.viewers)), "")
+		}, wire.ReadHTTP)
 	}
 	return s, rig.Until(ctx, func(ctx context.Context) error {
 		stream, err := s.open(ctx, 0, 0)
@@ -161,9 +162,9 @@ func (b *bench) nchanVenue(ctx context.Context) (*venue, error) {
 	return &venue{
 		nodes: []*launch.Node{n}, measured: n,
 		open: overHTTP1(toFirst([]string{n.HTTPAddr}, false), func(int) []byte { return request }),
-		like: func(total func() int64) sender {
-			return over([]string{n.HTTPAddr}, 1, func(int) []byte {
-				return httpRequest("POST", "/like", fmt.Sprintf(`{"changed":{"0":{"group":"live","revision":1234,"counters":{"likes":%d}}}}`, total()))
+		like: func(total func() int64) wire.Sender {
+			return wire.Over([]string{n.HTTPAddr}, 1, func(int) []byte {
+				return wire.HTTPRequest("POST", "/like", fmt.Sprintf(`{"changed":{"0":{"group":"live","revision":1234,"counters":{"likes":%d}}}}`, total()))
 			}, func(r *bufio.Reader) error {
 				response, err := http.ReadResponse(r, nil)
 				if err == nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"tally/bench/internal/turns"
+	"tally/bench/internal/wire"
 	"tally/internal/launch"
 	"tally/internal/launch/load"
 )
@@ -113,9 +114,9 @@ func (b *bench) delays(ctx context.Context, node *launch.Node, streams, groupsEa
 // returns the number of acknowledged changes.
 func makeChanges(ctx context.Context, node *launch.Node, groups int, config load.Config) (int, error) {
 	config.Drain = drain
-	config.Call = over([]string{node.HTTPAddr}, config.Workers, func(number int) []byte {
-		return httpRequest("PUT", "/v1/groups/"+group(number%groups)+"/counters/sent", fmt.Sprintf(`{"value":%d}`, time.Now().UnixNano()))
-	}, readHTTP)
+	config.Call = wire.Over([]string{node.HTTPAddr}, config.Workers, func(number int) []byte {
+		return wire.HTTPRequest("PUT", "/v1/groups/"+group(number%groups)+"/counters/sent", fmt.Sprintf(`{"value":%d}`, time.Now().UnixNano()))
+	}, wire.ReadHTTP)
 	report, err := load.Run(ctx, config)
 	if report.Failed+report.NotSent > 0 {
 		fmt.Printf("  %d changes failed, and %d were not sent in time\n", report.Failed, report.NotSent)

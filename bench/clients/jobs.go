@@ -1,16 +1,20 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"runtime/pprof"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"text/tabwriter"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
 
 	"tally/bench/internal/rig"
 	"tally/bench/internal/turns"
@@ -37,6 +41,7 @@ type room struct {
 	dir      string
 	program  string // the command tally
 	imports  int    // turns so far
+	ids      atomic.Int64
 
 	tally, redis *subject
 	tallyClient  *client.Client
@@ -45,7 +50,7 @@ type room struct {
 
 // jobs returns all jobs. Those that add data come last, so that the others see a state of the room's size.
 func (r *room) jobs() []job {
-	return slices.Concat(r.readJobs(), r.followerJobs(), r.dataJobs(), r.writeJobs())
+	return slices.Concat(r.readJobs(), r.plainReadJobs(), r.followerJobs(), r.dataJobs(), r.writeJobs(), r.plainWriteJobs())
 }
 
 func jobNames() (names []string) {
@@ -61,6 +66,7 @@ func (b *bench) jobs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	logging.Disable() // go-redis would log each attempt to reach a replica that restarts
 	summary := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprint(summary, "  job")
 	ratios := map[string][]float64{}
@@ -100,10 +106,7 @@ func (b *bench) measureRoom(ctx context.Context, r *room, ratios map[string][]fl
 			{Name: "tally", Turn: recordRate(j.tally, &ours)}, {Name: "redis", Turn: recordRate(j.redis, &theirs), Reference: true},
 		})
 		if err == nil && b.Profiles != "" {
-			err = b.ProfileAll(ctx, fmt.Sprint(j.name, "-", r.size), r.tally.Nodes, func() error {
-				_, err := j.tally(ctx)
-				return err
-			})
+			err = b.profileJob(ctx, r, j)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", j.name, err)
@@ -111,6 +114,21 @@ func (b *bench) measureRoom(ctx context.Context, r *room, ratios map[string][]fl
 		ratios[j.name] = append(ratios[j.name], turns.Median(turns.Ratios(ours, theirs)))
 	}
 	return nil
+}
+
+// profileJob writes CPU profiles of Tally's client and nodes in one more turn.
+func (b *bench) profileJob(ctx context.Context, r *room, j job) error {
+	name := fmt.Sprint(j.name, "-", r.size)
+	return b.ProfileAll(ctx, name, r.tally.Nodes, func() error {
+		var profile bytes.Buffer
+		if err := pprof.StartCPUProfile(&profile); err != nil {
+			return err
+		}
+		_, err := j.tally(ctx)
+		pprof.StopCPUProfile()
+		fmt.Printf("  profile: go tool pprof -top %s\n", b.ProfilePath(name+"-client"))
+		return errors.Join(err, os.WriteFile(b.ProfilePath(name+"-client"), profile.Bytes(), 0o600))
+	})
 }
 
 func recordRate(measure turn, rates *[]float64) turn {
@@ -152,6 +170,9 @@ func (r *room) close() error {
 }
 
 func userID(number int) string { return "user" + strconv.Itoa(1_000_000+number) }
+
+// newID returns an ID of a payment, a user or a hold that no earlier call has used.
+func (r *room) newID() string { return "id" + strconv.FormatInt(r.ids.Add(1), 10) }
 
 // spread maps consecutive numbers to groups or users all over the state.
 func (r *room) spread(number int) int {

@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"math"
-	"strconv"
-	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -108,36 +106,34 @@ return redis.call('HDEL', KEYS[1] .. ':holds', ARGV[1])`)
 )
 
 func (r *room) writeJobs() []job {
-	var ids atomic.Int64
-	newID := func() string { return "id" + strconv.FormatInt(ids.Add(1), 10) }
 	one := func(key string) map[string]int64 { return map[string]int64{key: 1} }
 	return []job{{
 		name: "gift", what: "a payment that counts once, lowers a wallet and moves the leaderboard",
 		tally: r.concurrently(func(ctx context.Context, n int) error {
 			wallet := groupID(r.spread(n))
 			_, err := r.tallyClient.Batch(ctx, []counter.Operation{
-				client.OpOnce(wallet, newID(), time.Hour),
+				client.OpOnce(wallet, r.newID(), time.Hour),
 				client.OpDecrease(wallet, one("views"), client.Min(math.MinInt64)),
 				client.OpIncreaseContribution(boardGroup, userID(r.spread(n)), one(boardKey)),
 			})
 			return err
 		}),
 		redis: r.durably(func(ctx context.Context, n int) error {
-			return r.runScript(ctx, giftScript, []string{newID(), groupID(r.spread(n)), boardGroup}, userID(r.spread(n)))
+			return r.runScript(ctx, giftScript, []string{r.newID(), groupID(r.spread(n)), boardGroup}, userID(r.spread(n)))
 		}),
 	}, {
 		name: "like", what: "a like that counts once for each user",
 		tally: r.concurrently(func(ctx context.Context, n int) error {
-			_, err := r.tallyClient.Contribute(ctx, groupID(r.spread(n)), newID(), one("likes"))
+			_, err := r.tallyClient.Contribute(ctx, groupID(r.spread(n)), r.newID(), one("likes"))
 			return err
 		}),
 		redis: r.durably(func(ctx context.Context, n int) error {
-			return r.runScript(ctx, likeScript, []string{groupID(r.spread(n))}, newID())
+			return r.runScript(ctx, likeScript, []string{groupID(r.spread(n))}, r.newID())
 		}),
 	}, {
 		name: "hold", what: "a hold, and then its confirmation",
 		tally: r.concurrently(func(ctx context.Context, n int) error {
-			group, id := groupID(r.spread(n)), newID()
+			group, id := groupID(r.spread(n)), r.newID()
 			if _, err := r.tallyClient.Increase(ctx, group, one("seats"), client.Hold(id), client.TTL(time.Hour)); err != nil {
 				return err
 			}
@@ -145,7 +141,7 @@ func (r *room) writeJobs() []job {
 			return err
 		}),
 		redis: r.durably(func(ctx context.Context, n int) error {
-			group, id := []string{groupID(r.spread(n))}, newID()
+			group, id := []string{groupID(r.spread(n))}, r.newID()
 			if err := r.runScript(ctx, holdScript, group, id, time.Now().Add(time.Hour).Unix()); err != nil {
 				return err
 			}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"encoding/json/v2"
 	"errors"
-	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"sync"
@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"tally/bench/internal/rig"
+	"tally/bench/internal/wire"
 	"tally/client"
 	"tally/internal/launch"
 	"tally/internal/launch/load"
@@ -49,13 +50,12 @@ func (r *room) follower(ctx context.Context) (*launch.Node, error) {
 type watcher func(ctx context.Context, heard func()) error
 
 // watchDelay returns a turn that measures the time from the start of a write until all watchers have it.
-func (r *room) watchDelay(count int, prepare func(context.Context) (watcher, func(), error), write func(context.Context) error) turn {
+func (r *room) watchDelay(count int, prepare func(context.Context) (watcher, error), write func(context.Context) error) turn {
 	return func(ctx context.Context) (load.Report, error) {
-		watch, release, err := prepare(ctx)
+		watch, err := prepare(ctx)
 		if err != nil {
 			return load.Report{}, err
 		}
-		defer release()
 		var watchers sync.WaitGroup
 		defer watchers.Wait()
 		ctx, stop := context.WithCancelCause(ctx)
@@ -97,33 +97,25 @@ func (r *room) writeTally(ctx context.Context) error {
 	return err
 }
 
-func (r *room) poll(ctx context.Context) (_ watcher, release func(), _ error) {
+func (r *room) poll(ctx context.Context) (watcher, error) {
 	follower, err := r.follower(ctx)
-	transport := &http.Transport{MaxIdleConnsPerHost: 1000}
 	return func(ctx context.Context, heard func()) error {
-		for position := ""; ; {
-			request, err := http.NewRequestWithContext(ctx, http.MethodGet, follower.URL()+"/v1/groups/"+watchedGroup+"/watch"+position, nil)
-			if err != nil {
+		var page struct {
+			Cursor string     `json:"cursor"`
+			Events []struct{} `json:"events"`
+		}
+		readPage := wire.ReadHTTPWith(func(body io.Reader) error { return json.UnmarshalRead(body, &page) })
+		connection := wire.Connection{Addr: follower.HTTPAddr}
+		for position := ""; ; position = "?cursor=" + page.Cursor {
+			request := wire.HTTPRequest(http.MethodGet, "/v1/groups/"+watchedGroup+"/watch"+position, "")
+			if err := connection.Send(ctx, request, readPage); err != nil {
 				return err
-			}
-			response, err := transport.RoundTrip(request)
-			if err != nil {
-				return err
-			}
-			var page struct {
-				Cursor string     `json:"cursor"`
-				Events []struct{} `json:"events"`
-			}
-			err = errors.Join(json.UnmarshalRead(response.Body, &page), response.Body.Close())
-			if err != nil || response.StatusCode != http.StatusOK {
-				return errors.Join(fmt.Errorf("a long poll has failed with status %d", response.StatusCode), err)
 			}
 			if len(page.Events) > 0 {
 				heard()
 			}
-			position = "?cursor=" + page.Cursor
 		}
-	}, transport.CloseIdleConnections, err
+	}, err
 }
 
 func (r *room) publish(ctx context.Context) error {
@@ -132,18 +124,16 @@ func (r *room) publish(ctx context.Context) error {
 	return execDurably(ctx, pipeline, 1, true)
 }
 
-func (r *room) subscribe(context.Context) (_ watcher, release func(), _ error) {
-	replica := redis.NewClient(&redis.Options{Addr: r.redis.Nodes[1].RedisAddr})
+func (r *room) subscribe(context.Context) (watcher, error) {
 	return func(ctx context.Context, heard func()) error {
-		subscription := replica.Subscribe(ctx, watchedGroup)
-		context.AfterFunc(ctx, func() { _ = subscription.Close() })
-		for {
-			if _, err := subscription.Receive(ctx); err != nil { // the first message confirms the subscription
+		connection := wire.Connection{Addr: r.redis.Nodes[1].RedisAddr}
+		for request := wire.RedisCommand("SUBSCRIBE", watchedGroup); ; request = nil {
+			if err := connection.Send(ctx, request, wire.ReadRedis); err != nil { // the first message is a confirmation
 				return err
 			}
 			heard()
 		}
-	}, func() { _ = replica.Close() }, nil
+	}, nil
 }
 
 func (r *room) writeAndReadTally(ctx context.Context) (load.Report, error) {
