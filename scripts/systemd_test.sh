@@ -122,15 +122,14 @@ run_single_node() {
   shell 1 'TALLY_TOKEN=$(tally token --secret-file /run/secret --user root --role admin) tally get room likes'
   printed '^507$'
 
-  step "the lock of an interrupted backup stops neither the single server's job nor its restore"
-  shell 1 'cp /run/secret /etc/tally/secret; touch /etc/tally/guest-secret'
-  commands=$(block ../using/tutorial.md "8. Back up every night" 1)
-  shell 1 "${commands/sftp:backup@backup.example.org:tally//srv/backups}"
+  step "the single server's backup can be restored despite the lock of an interrupted run"
+  shell 1 'cp /run/secret /etc/tally/secret; install -d -o tally /srv/backups'
+  commands=$(block ../using/tutorial.md "8. Back up every night" 1 && block production.md "5. Back up every night" 1)
+  shell 1 "${commands/s3:s3.example.org\/my-backups\/nightly//srv/backups}"
+  documented 1 ../using/tutorial.md "8. Back up every night" 2
   leave_restic_lock 1
-  shell 1 /etc/cron.daily/tally-backup
-  leave_restic_lock 1
-  commands=$(block ../using/tutorial.md "If the server is lost" 1)
-  shell 1 "systemctl stop tally; rm /var/backups/tally.backup; . /etc/tally/backup.env; $commands"
+  shell 1 'systemctl stop tally; rm /etc/tally/backup.env'
+  documented 1 ../using/tutorial.md "If the server is lost" 1
 
   step "after a purge, a boot starts neither the node nor its backups"
   shell 1 'cp /usr/share/tally/tally-backup.* /etc/systemd/system/

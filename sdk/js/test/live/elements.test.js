@@ -67,9 +67,12 @@ test('the like button on a local cluster', skipFor(missingForBrowser()), async (
 
 test('from an empty server to likes, and back from its backup', skipFor(missingForBrowser()), async (t) => {
   const server = await OneServer.prepare(t)
-  const [start, backUp, publish, build, restore] = [
-    '7. Start the node and HTTPS', '8. Back up every night', '9. Publish the page', "Create the counters in the site's build", 'If the server is lost',
+  const [start, publish, build, restore] = [
+    '7. Start the node and HTTPS', '9. Publish the page', "Create the counters in the site's build", 'If the server is lost',
   ].map((heading) => codeIn('docs/using/tutorial.md', 'sh', heading)[0])
+  const [findNode, packSettings] = codeIn('docs/using/tutorial.md', 'sh', '8. Back up every night')
+  const backUp = [findNode, ...codeIn('docs/operating/production.md', '', '5. Back up every night'), packSettings].join('')
+  const [startTimer] = codeIn('docs/operating/backup.md', '', 'Every night')
   const [tags] = codeIn('docs/using/tutorial.md', 'html').map((code) => server.local(code))
   const posts = Array.from({ length: 50 }, (_, i) => `<p><tally-like group=post:müll-${i}></tally-like> likes`).join('')
   const pages = { '/': `<p>${tags}<p>The end`, '/all': tags + posts, '/new': tags.replaceAll('hello', 'new') }
@@ -77,9 +80,10 @@ test('from an empty server to likes, and back from its backup', skipFor(missingF
 
   const token = await server.run(start)
   await server.run(backUp)
-  const settings = await server.run('cat /etc/tally/backup.env')
+  const password = () => server.run('grep ^RESTIC_PASSWORD= /etc/tally/backup.env')
+  const firstPassword = await password()
   await server.run(backUp)
-  assert.equal(await server.run('cat /etc/tally/backup.env'), settings, 'repeating the step has replaced the password')
+  assert.equal(await password(), firstPassword, 'repeating the step has replaced the password')
   assert.equal(await server.run(`{ ${publish}} >/dev/null; tally get live:1 open`), '1')
   server.write('public/index.html', pages['/all'])
   await server.run(`TALLY_TOKEN=${token}\n${build}`)
@@ -114,10 +118,10 @@ test('from an empty server to likes, and back from its backup', skipFor(missingF
   await button(bob, 'Like 0', false).nth(49).waitFor()
   await ann.locator('tally-count').getByText('2', { exact: true }).waitFor()
 
-  await server.run(`TALLY_TOKEN=${token}\n${build}\n/etc/cron.daily/tally-backup`)
-  await server.run(`. /etc/tally/backup.env\nsystemctl stop tally\nrm -r /etc/tally/* /etc/cron.daily/* /var/lib/tally /var/backups/*\n${restore}`)
+  await server.run(`TALLY_TOKEN=${token}\n${build}\nsystemctl start tally-backup.service`)
+  await server.run(`systemctl stop tally\nrm -r /etc/tally/* /etc/systemd/system/* /var/lib/tally /var/lib/tally-backup/*\n${restore}`)
   await server.run(start)
-  await server.run('/etc/cron.daily/tally-backup')
+  await server.run(`${startTimer}systemctl start tally-backup.service`)
   await ann.reload()
   await button(ann, 'Like 1', true).waitFor()
   await ann.locator('tally-count').getByText('3', { exact: true }).waitFor()

@@ -25,8 +25,17 @@ const FUNCTIONS = `
   runuser() { shift 3; "$@"; }
   stop() { [ ! -e "$HOME/$1.pid" ] || { kill "$(cat "$HOME/$1.pid")" 2>/dev/null; flock "$HOME/$1.lock" rm "$HOME/$1.pid"; } }
   start() { (exec 9>"$HOME/$1.lock"; flock 9; "$@" >>"$HOME/$1.log" 2>&1 & echo $! >"$HOME/$1.pid"); }
+  back_up() (
+    set -a; . /etc/tally/backup.env
+    cd /var/lib/tally-backup
+    sed -n 's/^ExecStart=//p' /etc/systemd/system/tally-backup.service >job.sh
+    bash -e job.sh
+  )
   systemctl() {
-    [ "$1" != enable ] || return 0
+    case "$*" in
+      enable* | daemon-reload) return 0 ;;
+      'start tally-backup.service') back_up; return ;;
+    esac
     stop tally
     [ "$1" = restart ] || return 0
     start tally serve --config /etc/tally/tally.yaml
@@ -50,11 +59,12 @@ export class OneServer {
       ['likes.example.org', `localhost:${environment.TALLY_REDIS_PORT}`],
       [':8101', `:${environment.TALLY_HTTP_PORT}`],
       [':9101', `:${environment.TALLY_PEER_PORT}`],
-      ['sftp:backup@backup.example.org:tally', `${directory}/repository`],
+      ['s3:s3.example.org/my-backups/nightly', `${directory}/repository`],
     ]
     const shipped = readFileSync(path.join(root, 'deploy/caddy/Caddyfile'), 'utf8')
     this.write('usr/share/tally/Caddyfile', CADDY_OPTIONS + shipped.replaceAll(':8101', `:${environment.TALLY_HTTP_PORT}`))
-    for (const folder of ['etc/tally', 'etc/caddy', 'etc/cron.daily', 'var/lib', 'var/backups']) mkdirSync(path.join(directory, folder), { recursive: true })
+    for (const unit of ['tally-backup.service', 'tally-backup.timer']) this.write(`usr/share/tally/${unit}`, readFileSync(path.join(root, 'deploy/packages', unit), 'utf8'))
+    for (const folder of ['etc/tally', 'etc/caddy', 'etc/systemd/system', 'var/lib/tally-backup']) mkdirSync(path.join(directory, folder), { recursive: true })
   }
 
   static async prepare(t) {
