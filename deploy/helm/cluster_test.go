@@ -167,9 +167,9 @@ func (c *installation) expectRefused(token string) {
 }
 
 // upgrade returns the command for an upgrade. It leaves the validation to the API server, which
-// saves seconds. Earlier manuals had --reuse-values, so that flag must keep working.
+// saves seconds.
 func (c *installation) upgrade(flags ...string) []string {
-	return append([]string{"helm", "upgrade", "tally", packaged(c.T, "tally-[0-9]*.tgz"), "--reuse-values", "--disable-openapi-validation"}, flags...)
+	return append([]string{"helm", "upgrade", "tally", packaged(c.T, "tally-[0-9]*.tgz"), "--reset-then-reuse-values", "--disable-openapi-validation"}, flags...)
 }
 
 // pod waits until a pod is ready.

@@ -72,7 +72,7 @@ func TestUserOfThePods(t *testing.T) {
 		{others, "", fixed},
 		{others, "platformChoosesUser=true", ""},
 		{openShift, "", ""},
-		{openShift, "platformChoosesUser=null", ""}, // as with the values of 0.10.0
+		{openShift, "platformChoosesUser=null", ""},
 		{openShift, "platformChoosesUser=false", fixed},
 		{openShift, "podSecurityContext.runAsUser=1000650001", `"runAsUser":1000650001`},
 	} {

@@ -14,7 +14,7 @@ import (
 )
 
 // groupCopy is a watcher's copy of all groups with a prefix. It is built as
-// docs/using/queries.md says: from a list of the groups, and from the events after a position
+// docs/internals/events.md says: from a list of the groups, and from the events after a position
 // that is older than the list.
 type groupCopy struct {
 	groups map[string]map[string]int64

@@ -10,7 +10,6 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 3
-      {{- /* After "helm upgrade --reuse-values" from 0.10.0, the value is missing. */}}
       activeDeadlineSeconds: {{ .Values.backup.deadlineSeconds | default 3600 | int }}
       template:
         spec:

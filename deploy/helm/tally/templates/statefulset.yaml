@@ -7,7 +7,7 @@
 {{- if ne (empty .Values.tokens.provider.issuer) (empty .Values.tokens.provider.audience) }}
 {{- fail "set both tokens.provider.issuer and tokens.provider.audience" }}
 {{- end }}
-{{- /* After "helm upgrade --reuse-values" from 0.11.0, these values are missing. */}}
+{{- /* A value that was set to null is missing, even if values.yaml has it. */}}
 {{- $archive := .Values.archive | default dict }}
 {{- $restoreFrom := .Values.restore.from | default "" }}
 {{- $bucket := or (hasPrefix "s3://" ($archive.to | default "")) (hasPrefix "s3://" $restoreFrom) }}

@@ -18,11 +18,11 @@ import * as store from '../pagestore.js'
  * @property {number} madeMs by Date.now; it orders the changes
  * @property {number} ownedMs until when only the page that made it may act on it
  * @property {boolean} [told] its call has ended with outcome_unknown
- * @property {boolean} [unsent] no request with it can have been applied; items of 0.12.0 never say so
+ * @property {boolean} [unsent] no request with it can have been applied
  * @property {boolean} [orderOnly] only its call may send it; the item keeps later changes behind it
  */
 
-// Pages of 0.12.0 send every item with the first prefix.
+// The prefixes are part of the stored format. The second one is for items that only keep the order.
 const CHANGE = 'tally-change '
 const ORDER = 'tally-order '
 const AGE_MAX_MS = 86_400_000

@@ -62,7 +62,7 @@ class Draft {
 /**
  * A copy of all groups with a prefix. It watches them from the current position, lists them
  * meanwhile, and then applies the events to the list: see "A copy of many groups" in
- * docs/using/queries.md. If the nodes no longer have all events, it starts again.
+ * docs/internals/events.md. If the nodes no longer have all events, it starts again.
  */
 export class PrefixWatch {
   #config
