@@ -130,6 +130,13 @@ func (m *Machine) findSome(page *counter.NamePage, user string, limit int) {
 	}
 }
 
+// CountContributors returns the number of users who have contributed to a counter that exists.
+func (m *Machine) CountContributors(n counter.Name) int {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.state.contributions.count(n)
+}
+
 // WithoutExpiring subtracts from a value those contributions to a counter that have a deadline. It visits
 // them all under the machine's lock, so it is only for a machine outside a cluster.
 func (m *Machine) WithoutExpiring(n counter.Name, value int64) int64 {

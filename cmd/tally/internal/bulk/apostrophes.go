@@ -2,6 +2,7 @@ package bulk
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -12,22 +13,22 @@ import (
 // cells are ignored. Exported files depend on how an import removes them, so that must not change.
 const textMark = "'"
 
-const months = `(jan(uary)?|feb(ruary)?|mar(ch)?|apr(il)?|may|june?|july?|aug(ust)?|sep(t|tember)?|oct(ober)?|nov(ember)?|dec(ember)?)`
+var months = strings.Fields(`jan january feb february mar march apr april may jun june jul july aug august
+	sep sept september oct october nov november dec december`)
 
 var (
-	wordWithMeaning = regexp.MustCompile(`(?i)^(true$|false$|` + months + `[ ,./-]*\d)`)
 	// A formula, an error value such as #N/A, or a character that a reader of CSV may drop.
 	activeStart = regexp.MustCompile(`^([=+@"＝＋－＠\p{Z}\p{C}-]|#.*[/!?])`)
 	// A number, an amount, a date or a time, in any notation.
 	likeNumber = regexp.MustCompile(`(?i)^[\p{Sc}\p{Z}(%.,−]*\p{Nd}[\p{Nd}\p{Sc}\p{Z}%.,:/+'’()年月日時分秒-]*` +
-		`(e[+-]?\d+|t[\d:.+-]+z?|[ap]m?|` + months + `[\d ,./:-]*)?$`)
+		`(e[+-]?\d+|t[\d:.+-]+z?|[ap]m?|(` + strings.Join(months, "|") + `)[\d ,./:-]*)?$`)
 	// Spreadsheets keep these as they are. From 12 digits on, Excel shows and saves a number as 1.23457E+11.
 	ordinaryID = regexp.MustCompile(`(?i)^(0|-?[1-9]\d{0,10}|[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12})$`)
 )
 
 // isAltered reports whether a spreadsheet would run or change a cell with the name.
 func isAltered(name string) bool {
-	return !ordinaryID.MatchString(name) && (endsWithSpace(name) || wordWithMeaning.MatchString(name) ||
+	return !ordinaryID.MatchString(name) && (endsWithSpace(name) || isWordWithMeaning(name) ||
 		activeStart.MatchString(name) || likeNumber.MatchString(name) || roundedNumber.MatchString(name))
 }
 
@@ -37,7 +38,19 @@ func isAltered(name string) bool {
 func mayHaveMark(name string) bool {
 	name = strings.TrimLeft(name, textMark)
 	first, _ := utf8.DecodeRuneInString(name)
-	return name != "" && (!unicode.IsLetter(first) || endsWithSpace(name) || wordWithMeaning.MatchString(name))
+	return name != "" && (!unicode.IsLetter(first) || endsWithSpace(name) || isWordWithMeaning(name))
+}
+
+// isWordWithMeaning reports whether a name is a truth value, or begins like a date with a month's name. Every
+// name of a file passes through it, and a regular expression would take a third of an export's time.
+func isWordWithMeaning(name string) bool {
+	rest := strings.TrimLeftFunc(name, unicode.IsLetter)
+	is := func(word string) bool { return strings.EqualFold(name[:len(name)-len(rest)], word) }
+	if rest == "" {
+		return is("true") || is("false")
+	}
+	day := strings.TrimLeft(rest, " ,./-")
+	return day != "" && '0' <= day[0] && day[0] <= '9' && slices.ContainsFunc(months, is)
 }
 
 // endsWithSpace ignores apostrophes at the end.

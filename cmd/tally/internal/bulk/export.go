@@ -108,7 +108,7 @@ func (e *Export) addGroup(machine *fsm.Machine, g counter.GroupSummary) {
 			c.Value = machine.WithoutExpiring(name, c.Value)
 		}
 		e.Rows = append(e.Rows, Row{Group: g.Group, Key: c.Key, Value: c.Value, Expiry: expiryAt(g.Expires[c.Key])})
-		e.Contributions += machine.Contributors(name, counter.RankQuery{Limit: 1}).Count
+		e.Contributions += machine.CountContributors(name)
 		if e.Users {
 			e.addContributions(machine, name)
 		}

@@ -3,6 +3,7 @@ package bulk
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -77,6 +78,22 @@ func TestOlderExportsImportRight(t *testing.T) {
 	table := parse(t, "group,key,user,value,\"expires\"\ng,k,'42,1,\ng,k,''42,1,\ng,k,'90s,1,\ng,k,'/a,1,\ng,k,'x,1,\n")
 	if got := usersOf(table.rows); !slices.Equal(got, []string{"42", "'42", "90s", "/a", "'x"}) {
 		t.Errorf("got %q", got)
+	}
+}
+
+// Exported files depend on exactly these words.
+func TestWordsWithMeaning(t *testing.T) {
+	want := regexp.MustCompile(`(?i)^(true$|false$|(jan(uary)?|feb(ruary)?|mar(ch)?|apr(il)?|may|june?|july?|aug(ust)?|` +
+		`sep(t|tember)?|oct(ober)?|nov(ember)?|dec(ember)?)[ ,./-]*\d)`)
+	pieces := slices.Concat(months, strings.Split("|true|FALSE|falſe|ſep|MARCH|marc|x|é|1|٣| |,./-|:|\n|\xff", "|"))
+	for _, first := range pieces {
+		for _, second := range pieces {
+			for _, third := range pieces[len(months):] {
+				if name := first + second + third; isWordWithMeaning(name) != want.MatchString(name) {
+					t.Fatalf("isWordWithMeaning(%q) is %t", name, isWordWithMeaning(name))
+				}
+			}
+		}
 	}
 }
 
