@@ -12,7 +12,7 @@
 // README.md describes the methods of the larger measurements.
 //
 // Where to look: each measurement has a file with its name. tally.go, etcd.go and redis.go define
-// each system's requests, and connection.go sends them. board.go fills nodes with a leaderboard.
+// each system's requests, and internal/wire sends them. board.go fills nodes with a leaderboard.
 // stream.go reads all subscriptions, which door.go, socket.go and poll.go open.
 // Package tally/internal/launch/load generates the load and records latencies, as for "tally bench".
 //

@@ -26,33 +26,20 @@ func TestReadmeNamesNoVersion(t *testing.T) {
 	}
 }
 
-// TestReadmeHasTheBenchmarksFigures checks that the README compares like with like: its table has the
-// figures of the same systems, in the same two columns.
+// TestReadmeHasTheBenchmarksFigures checks that each row of the README's table begins a row of the benchmarks.
 func TestReadmeHasTheBenchmarksFigures(t *testing.T) {
-	got, want := speeds(t, "../README.md"), speeds(t, "reference/benchmarks.md")
-	for _, system := range []string{"Tally", "Redis 8.8 with idempotency keys"} {
-		if got[system] != want[system] || got[system][0] == "" {
-			t.Errorf("README.md has the speeds %q for %s, want %q", got[system], system, want[system])
-		}
-	}
-}
-
-// speeds returns each system's writes per second without and with batching. A figure that was not
-// measured is empty.
-func speeds(t *testing.T, file string) map[string][2]string {
-	t.Helper()
-	_, rest, found := strings.Cut(read(t, file), "| one request per write | batched |")
-	if !found {
-		t.Fatalf("%s has no table of speeds", file)
+	const heading = "| job | Tally | Redis |"
+	_, rest, found := strings.Cut(read(t, "../README.md"), heading+"\n|---|---|---|\n")
+	benchmarks := read(t, "reference/benchmarks.md")
+	if !found || !strings.Contains(benchmarks, heading) {
+		t.Fatalf("README.md and the benchmarks must both have a table with the heading %s", heading)
 	}
 	table, _, _ := strings.Cut(rest, "\n\n")
-	figure := regexp.MustCompile(`[\d,]+`)
-	rows := map[string][2]string{}
-	for _, line := range strings.Split(table, "\n")[2:] {
-		cells := strings.Split(line, "|")
-		rows[strings.TrimSpace(cells[1])] = [2]string{figure.FindString(cells[2]), figure.FindString(cells[3])}
+	for row := range strings.SplitSeq(table, "\n") {
+		if !strings.Contains(benchmarks, "\n"+row) {
+			t.Errorf("the benchmarks have no row that begins with %s", row)
+		}
 	}
-	return rows
 }
 
 // TestStateMachineListsItsFiles checks the list in the package comment of fsm.
