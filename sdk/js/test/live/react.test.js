@@ -155,7 +155,7 @@ test('the poll of the manual', skipFor(missingForBrowser()), async (t) => {
   await Function('url', 'serviceToken', `return (async () => {\n${code('js', 'A live room')}${opening}})()`)(node.url, node.token)
   const service = connect(node.url, { token: node.token })
   t.after(() => service.destroy())
-  const address = await serve(t, `${code('jsx').replace('http://127.0.0.1:8001', node.url)}
+  const address = await serve(t, `${code('jsx').replace('http://127.0.0.1:8101', node.url)}
     import { StrictMode } from 'react'
     import { createRoot } from 'react-dom/client'
     createRoot(document.querySelector('main')).render(<StrictMode><Poll /></StrictMode>)`)
