@@ -137,6 +137,11 @@ var situations = []string{
 	healthy, firstCheck, lostMayReturn, lostHaveReturned, partition, restoredEarlier, staging, trial, mistakenTest, outdated, stepThree, allDisksLost,
 }
 
+// calmAfter is the number of seconds after a start in which the clusters must have found each other. A restored
+// node checks for three. Then one each passes until a node has joined it, has learned what its cluster replaces,
+// and has told the old nodes.
+const calmAfter = 3 + 1 + 1 + 1
+
 type search struct {
 	events   []event
 	repaired map[string]bool
@@ -167,7 +172,7 @@ func (s *search) run(layout, situation string, planted bug, depth int) string {
 func (s *search) visit(w *world, depth int) string {
 	s.visited++
 	later := *w
-	later.wait(5)
+	later.wait(calmAfter)
 	if later.clusters > production && !later.hasJustStarted() {
 		later.checkCalm()
 	}
@@ -195,7 +200,7 @@ func (s *search) visit(w *world, depth int) string {
 
 // hasJustStarted reports whether a crash has disturbed the last seconds.
 func (w *world) hasJustStarted() bool {
-	return slices.ContainsFunc(w.machines[:], func(m machine) bool { return m.running && w.now.Sub(m.started).Seconds() < 5 })
+	return slices.ContainsFunc(w.machines[:], func(m machine) bool { return m.running && w.now.Sub(m.started).Seconds() < calmAfter })
 }
 
 // summary describes what is left of a world once the operator has restarted all machines.
@@ -229,6 +234,16 @@ func TestSearch(t *testing.T) {
 				}
 				t.Logf("%d sequences", s.visited)
 			})
+		}
+	}
+}
+
+// Only the deepest search reaches the sequence that needs all of calmAfter.
+func TestSlowestReplacement(t *testing.T) {
+	const events = "restore n4 --replace=ID, crash before a save n4, n3 moves to the cluster of n4"
+	for _, layout := range layouts {
+		if problem := newSearch().run(layout, events, noBug, 0); problem != "" {
+			t.Errorf("%s: %s", layout, problem)
 		}
 	}
 }
