@@ -33,9 +33,9 @@ main() {
 
   step "the image equals that of a release"
   mkdir dist
-  cp "$release"/*_image.tar dist/tally_0.25.0_image.tar
-  quietly skopeo copy oci-archive:dist/tally_0.25.0_image.tar docker-daemon:tally:0.25.0
-  quietly diff <(describe_image tally:0.25.0) <(describe_image tally:local)
+  cp "$release"/*_image.tar dist/tally_0.26.0_image.tar
+  quietly skopeo copy oci-archive:dist/tally_0.26.0_image.tar docker-daemon:tally:0.26.0
+  quietly diff <(describe_image tally:0.26.0) <(describe_image tally:local)
 
   step "the image of a release takes over the data, without an override file"
   documented "The image of a release" 1
@@ -156,13 +156,13 @@ run_single_containers() {
   step "the service of a CI job answers under its name"
   variables=$(block "A service in a CI job" 1 | sed -n 's/^ *\(TALLY_[A-Z_]*\): "\?\([^"]*\)"\?$/\1=\2/p')
   quietly docker network create job
-  quietly docker run --detach --name tally --network job --env-file <(echo "$variables") tally:0.25.0
+  quietly docker run --detach --name tally --network job --env-file <(echo "$variables") tally:0.26.0
   quietly docker exec tally tally wait
-  quietly docker run --rm --network job tally:0.25.0 -e tally:8101 --timeout 2m increase room likes
+  quietly docker run --rm --network job tally:0.26.0 -e tally:8101 --timeout 2m increase room likes
   printed '^1$'
 
   step "the image, which has no shell, sets the data of a volume aside"
-  local offline=(docker run --rm --interactive --volume aside:/var/lib/tally tally:0.25.0)
+  local offline=(docker run --rm --interactive --volume aside:/var/lib/tally tally:0.26.0)
   for _ in once twice; do
     quietly "${offline[@]}" restore - --copy --data-dir /var/lib/tally <tally.backup
     quietly "${offline[@]}" set-aside --data-dir /var/lib/tally

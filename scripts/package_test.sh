@@ -34,7 +34,7 @@ main() {
   for n in 1 2 3 4; do boot "$n"; done
   for n in 1 2 3 4; do
     await "machine $n runs" on "$n" systemctl --quiet is-active multi-user.target
-    cp "$work"/old/*.deb "$work/$n/root/root/tally_0.25.0_amd64.deb"
+    cp "$work"/old/*.deb "$work/$n/root/root/tally_0.26.0_amd64.deb"
   done
   together install.md Install 1
   together install.md Install 2
@@ -63,7 +63,7 @@ main() {
 
   step "nodes are upgraded one after the other"
   for n in 1 2 3; do
-    cp "$work"/new/*.deb "$work/$n/root/root/tally_0.25.0_amd64.deb" # both pages use this name
+    cp "$work"/new/*.deb "$work/$n/root/root/tally_0.26.0_amd64.deb" # both pages use this name
     documented "$n" upgrading.md "Upgrades, restarts and rotation" 1
     quietly on "$n" tally -e "10.0.0.$n:8101" increase room likes
     printed "^$((n + 1))$"
@@ -130,7 +130,7 @@ main() {
   step "a removed package leaves the data"
   quietly on 3 apt remove tally
   ! on 3 pgrep tally || fail "the node still runs"
-  quietly on 3 apt install ./tally_0.25.0_amd64.deb
+  quietly on 3 apt install ./tally_0.26.0_amd64.deb
   quietly on 3 systemctl start tally
   healthy 5 3
 

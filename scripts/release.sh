@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Makes the packages of a release from this commit:
 #
-#   scripts/release.sh 0.25.0 [DIRECTORY [PLATFORM...]]
+#   scripts/release.sh 0.26.0 [DIRECTORY [PLATFORM...]]
 #
 # They go to dist/, or to DIRECTORY: archives for Linux and macOS, .deb, .rpm, an OCI image, the Helm
 # chart, the clients for JavaScript and Python, and their SHA-256 sums. It needs a git clone, Go and npm.

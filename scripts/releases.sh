@@ -17,6 +17,7 @@ releases=(
   0.22.0-aeb5fd76aa7bfd715fca0c2b8c474547ffb861b9
   0.23.0-099679a02d38aec0533710b97ca71c2ddd198ee4
   0.24.0-35e7b00b558e7f9370ebfa6bb2542dc0eacd6cc1
+  0.25.0-a47ae93d8169b58d53adec519025c80b52e300f4
 )
 
 # The directories stay, because Go's build cache finds a package only under the same path.

@@ -1,6 +1,6 @@
 # Three nodes on one machine, without TLS and tokens. Clients call localhost:8101 to 8103.
 #
-#   TALLY_IMAGE=tally:0.25.0 docker compose --file deploy/compose/compose.yaml up
+#   TALLY_IMAGE=tally:0.26.0 docker compose --file deploy/compose/compose.yaml up
 #
 # With --file, Compose ignores compose.override.yaml, so tokens that you have turned on there are off.
 # The compose.yaml in the root of the checkout runs these nodes, and is combined with that file.

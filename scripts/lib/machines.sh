@@ -90,7 +90,7 @@ leave_restic_lock() { # $1: number of the machine
 
 # copy_package gives a machine the package of a release, under the name that the manual uses.
 copy_package() { # $1: number of the machine, $2: release
-  cp "$2"/*.deb "$work/$1/root/root/tally_0.25.0_amd64.deb"
+  cp "$2"/*.deb "$work/$1/root/root/tally_0.26.0_amd64.deb"
 }
 
 print_logs() {

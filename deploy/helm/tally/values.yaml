@@ -1,4 +1,4 @@
-# The image with its tag, such as registry.example.org/tally:0.25.0. Required.
+# The image with its tag, such as registry.example.org/tally:0.26.0. Required.
 image: ""
 imagePullSecrets: []
 

@@ -16,13 +16,7 @@ type intendedBreak struct {
 }
 
 // intendedBreaks has the breaks by the name of the test that finds them. A release empties it.
-var intendedBreaks = map[string][]intendedBreak{
-	"TestTally": {{"flag tally import --low-memory", "leave out `--low-memory`"}},
-	"TestOpenAPI": {
-		{`.restore = "waiting"`, "The value `waiting` of `restore`"},
-		{` .code = "`, "`Problem.code` is a plain string"},
-	},
-}
+var intendedBreaks = map[string][]intendedBreak{}
 
 // report fails unless the breaks that a test has found are exactly its intendedBreaks.
 func report(t *testing.T, found []string) {

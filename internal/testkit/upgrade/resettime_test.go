@@ -53,7 +53,7 @@ func TestResetTime(t *testing.T) {
 	}
 	output(t, release, "backup", backup, "--endpoints", ahead.URL(), "--timeout", callTimeout.String())
 
-	output(t, release, "restore", backup, "--reset-time", "--node-id", n.ID, "--data-dir", n.DataDir)
+	restoreCopy(t, release, backup, n, "--reset-time")
 	c.serve(release, nodes)
 	c.client = c.connect("writer", []string{n.URL()}, client.WithoutDiscovery())
 	c.tally(release, "cluster", "level", "hold")

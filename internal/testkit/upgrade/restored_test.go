@@ -6,10 +6,23 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"testing"
 
 	"tally/client"
+	"tally/counter"
+	"tally/internal/launch"
+	"tally/internal/testkit/await"
 )
+
+// restoreCopy restores a backup into a node's data directory, as a cluster that replaces no other.
+func restoreCopy(t *testing.T, build, backup string, n *launch.Node, flags ...string) {
+	t.Helper()
+	if strings.Contains(output(t, build, "restore", "--help"), "--copy") { // from 0.25.0 on
+		flags = append(flags, "--copy")
+	}
+	output(t, build, append([]string{"restore", backup, "--node-id", n.ID, "--data-dir", n.DataDir}, flags...)...)
+}
 
 // TestRestored opens a cluster that a release has restored. From 0.21.0 on, a restore renumbers the
 // revisions of counters, and the data directory can keep the previous data in its subdirectory "old".
@@ -28,7 +41,7 @@ func TestRestored(t *testing.T) {
 
 		previous := n.DataDir
 		n.DataDir = filepath.Join(dir, "restored")
-		c.tally(release, "restore", backup, "--node-id", n.ID, "--data-dir", n.DataDir)
+		restoreCopy(t, release, backup, n)
 		if err := os.Rename(previous, filepath.Join(n.DataDir, "old")); err != nil {
 			t.Fatal(err)
 		}
@@ -49,6 +62,39 @@ func TestRestored(t *testing.T) {
 			t.Errorf("the data that was set aside is gone: %v", err)
 		}
 	})
+}
+
+// TestDeclaredReplacement opens the declaration that a release has stored, and the stop that it has caused.
+func TestDeclaredReplacement(t *testing.T) {
+	t.Parallel()
+	release := newestRelease(t)
+	c := startCluster(t, newNodes(t, release, "serve"))
+	recovered, stopped, absent := c.nodes[0], c.nodes[1], c.nodes[2]
+	wantReplaced := func(old *client.Client) {
+		await.True(t, "an old node to stop serving", func() bool {
+			status, err := old.Cluster(t.Context())
+			return err == nil && status.Reason == counter.ReasonReplaced
+		})
+	}
+	for _, n := range c.nodes {
+		c.kill(n)
+	}
+	output(t, release, "recover", "--replace", "--data-dir", recovered.DataDir)
+	c.start(recovered, release)
+	c.awaitReady(recovered)
+	c.start(stopped, release)
+	wantReplaced(c.direct[1])
+	c.kill(recovered)
+	c.kill(stopped)
+
+	c.start(stopped, *checkout)
+	wantReplaced(c.direct[1])
+	c.kill(stopped)
+
+	c.start(recovered, *checkout)
+	c.awaitReady(recovered)
+	c.start(absent, *checkout)
+	wantReplaced(c.direct[2])
 }
 
 // TestSetAside goes back to data that a release has set aside.
