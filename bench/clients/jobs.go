@@ -187,6 +187,15 @@ func (r *room) concurrently(call func(ctx context.Context, number int) error) tu
 	}
 }
 
+// alone returns a turn in which one goroutine calls as fast as it can.
+func (r *room) alone(call func(ctx context.Context, number int) error) turn {
+	return func(ctx context.Context) (load.Report, error) {
+		config := r.closedLoop(call)
+		config.Workers = 1
+		return load.Run(ctx, config)
+	}
+}
+
 func (r *room) closedLoop(call func(ctx context.Context, number int) error) load.Config {
 	return load.Config{Workers: jobCallers, Duration: r.duration, Drain: drain, Classify: error.Error, Call: call}
 }

@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"math"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -18,6 +20,16 @@ const (
 	boardKey   = "coins"
 )
 
+// Beside that leaderboard, which a whole room reads, there are many small ones.
+const (
+	smallBoardsMax = 10_000
+	smallBoardSize = 20
+)
+
+func (r *room) smallBoards() int { return min(r.size, smallBoardsMax) }
+
+func smallBoardID(number int) string { return "board" + strconv.Itoa(1_000_000+number) }
+
 func (r *room) fillTally(ctx context.Context) error {
 	for first := 0; first < r.size; first += counter.BatchOperationsMax {
 		operations := make([]counter.Operation, min(r.size-first, counter.BatchOperationsMax))
@@ -25,6 +37,15 @@ func (r *room) fillTally(ctx context.Context) error {
 			operations[i] = client.OpContribute(boardGroup, userID(first+i), map[string]int64{boardKey: coinsOf(first + i)})
 		}
 		if _, err := r.tallyClient.Batch(ctx, operations); err != nil {
+			return err
+		}
+	}
+	var operations []counter.Operation
+	for i := range r.smallBoards() * smallBoardSize {
+		operations = append(operations, client.OpContribute(smallBoardID(i/smallBoardSize), userID(i), map[string]int64{boardKey: coinsOf(i)}))
+	}
+	for batch := range slices.Chunk(operations, counter.BatchOperationsMax) {
+		if _, err := r.tallyClient.Batch(ctx, batch); err != nil {
 			return err
 		}
 	}
@@ -42,6 +63,13 @@ func (r *room) fillRedis(ctx context.Context) error {
 			return err
 		}
 	}
+	pipeline := r.redisClient.Pipeline()
+	for i := range r.smallBoards() * smallBoardSize {
+		pipeline.ZAdd(ctx, smallBoardID(i/smallBoardSize), redis.Z{Member: userID(i), Score: float64(coinsOf(i))})
+	}
+	if _, err := pipeline.Exec(ctx); err != nil {
+		return err
+	}
 	for _, script := range []*redis.Script{giftScript, likeScript, holdScript, confirmScript} {
 		if err := script.Load(ctx, r.redisClient).Err(); err != nil {
 			return err
@@ -53,20 +81,31 @@ func (r *room) fillRedis(ctx context.Context) error {
 func coinsOf(user int) int64 { return int64(1 + user*7919%1000) }
 
 func (r *room) readJobs() []job {
-	contributors := func(ctx context.Context, q counter.RankQuery) error {
-		_, err := r.tallyClient.Contributors(ctx, boardGroup, boardKey, q)
+	tallyTop := func(ctx context.Context, board string) error {
+		_, err := r.tallyClient.Contributors(ctx, board, boardKey, counter.RankQuery{Limit: 10})
 		return err
 	}
+	redisTop := func(ctx context.Context, board string) error {
+		return r.redisClient.ZRevRangeWithScores(ctx, board, 0, 9).Err()
+	}
+	smallBoard := func(n int) string { return smallBoardID(r.spread(n) % r.smallBoards()) }
 	return []job{{
-		name: "top-ten", what: "the top of the leaderboard",
-		tally: r.concurrently(func(ctx context.Context, _ int) error { return contributors(ctx, counter.RankQuery{Limit: 10}) }),
-		redis: r.concurrently(func(ctx context.Context, _ int) error {
-			return r.redisClient.ZRevRangeWithScores(ctx, boardGroup, 0, 9).Err()
-		}),
+		name: "top-ten", what: "the top of one leaderboard",
+		tally: r.concurrently(func(ctx context.Context, _ int) error { return tallyTop(ctx, boardGroup) }),
+		redis: r.concurrently(func(ctx context.Context, _ int) error { return redisTop(ctx, boardGroup) }),
+	}, {
+		name: "top-ten-many", what: "the tops of up to 10,000 leaderboards",
+		tally: r.concurrently(func(ctx context.Context, n int) error { return tallyTop(ctx, smallBoard(n)) }),
+		redis: r.concurrently(func(ctx context.Context, n int) error { return redisTop(ctx, smallBoard(n)) }),
+	}, {
+		name: "top-ten-alone", what: "the top of one leaderboard, for a single caller",
+		tally: r.alone(func(ctx context.Context, _ int) error { return tallyTop(ctx, boardGroup) }),
+		redis: r.alone(func(ctx context.Context, _ int) error { return redisTop(ctx, boardGroup) }),
 	}, {
 		name: "own-rank", what: "a user's rank",
 		tally: r.concurrently(func(ctx context.Context, n int) error {
-			return contributors(ctx, counter.RankQuery{Limit: 1, Around: userID(r.spread(n))})
+			_, err := r.tallyClient.Contributors(ctx, boardGroup, boardKey, counter.RankQuery{Limit: 1, Around: userID(r.spread(n))})
+			return err
 		}),
 		redis: r.concurrently(func(ctx context.Context, n int) error {
 			return r.redisClient.ZRevRankWithScore(ctx, boardGroup, userID(r.spread(n))).Err()
