@@ -35,10 +35,18 @@ TIMELINES = Form(calls_max=1, requests_max=1000)  # which share a scan only if t
 POLLS = Form(calls_max=1, requests_max=sys.maxsize)  # of watches, which must not wait for each other
 
 
+def distinct_reads(calls: Sequence[Call]) -> dict[bytes, int]:
+    """Returns the bodies to send, each with the number of its results.
+
+    Equal reads are sent once. They stay linearizable, because all of them began before the request is sent.
+    """
+    return {call.body or b"": call.parts for call in calls}
+
+
 def join(form: Form, calls: Sequence[Call]) -> tuple[str, bytes]:
     """Returns the path and the body of a request for the calls."""
     if form is not WRITES:
-        parts = [(call.body or b"").removeprefix(b'{"reads":[').removesuffix(b"]}") for call in calls]
+        parts = [body.removeprefix(b'{"reads":[').removesuffix(b"]}") for body in distinct_reads(calls)]
         return "/v1/query", b'{"reads":[%b]}' % b",".join(parts)
     parts = [b'{"idempotencyKey":%b,%b' % (encode_basestring_ascii(c.key).encode(), (c.body or b"")[1:]) for c in calls]
     return "/v1/bulk", b'{"changes":[%b]}' % b",".join(parts)
@@ -47,12 +55,25 @@ def join(form: Form, calls: Sequence[Call]) -> tuple[str, bytes]:
 def split(form: Form, url: str, response: JSON, calls: Sequence[Call]) -> list[JSON | Attempt | None]:
     """Returns, for each call, the response that it would have got alone, its failure, or None if it must go alone."""
     results = response["results"]
-    if len(results) != sum(call.parts for call in calls) or not all(isinstance(result, dict) for result in results):
+    reads = {} if form is WRITES else distinct_reads(calls)
+    expected = len(calls) if form is WRITES else sum(reads.values())
+    if len(results) != expected or not all(isinstance(result, dict) for result in results):
         return [foreign_response(url, 200)] * len(calls)
     if form is WRITES:
         return [write_outcome(url, result) for result in results]
     remaining = iter(results)
-    return [{**response, "results": list(itertools.islice(remaining, call.parts))} for call in calls]
+    by_body = {body: list(itertools.islice(remaining, parts)) for body, parts in reads.items()}
+    own = copy_json if len(reads) < len(calls) else list  # callers may change their results
+    return [{**response, "results": own(by_body[call.body or b""])} for call in calls]
+
+
+def copy_json(value: Any) -> Any:
+    """Does what copy.deepcopy does, in a fraction of its time."""
+    if isinstance(value, dict):
+        return {name: copy_json(inner) for name, inner in value.items()}
+    if isinstance(value, list):
+        return [copy_json(inner) for inner in value]
+    return value
 
 
 def write_outcome(url: str, result: JSON) -> JSON | Attempt | None:

@@ -287,6 +287,17 @@ class Sharing(AsyncTest):
         self.assertEqual(await outcomes(client.query(a, b), client.query(c)), want)
         self.assertEqual([request.body for request in node.requests], [{"reads": [a, b, c]}])
 
+    async def test_equal_reads_are_sent_once_and_have_their_own_results(self) -> None:
+        a, b = ({"group": name} for name in "ab")
+        first, second = ({"counters": {"k": value}} for value in (1, 2))
+        node = self.node(Response(200, {"revision": 7, "results": [first, second]}))
+        client = self.client(node)
+        got = await outcomes(client.query(a), client.query(b), client.query(a))
+        self.assertEqual([request.body for request in node.requests], [{"reads": [a, b]}])
+        self.assertEqual([one["results"] for one in got], [[first], [second], [first]])
+        got[0]["results"][0]["counters"].clear()
+        self.assertEqual(got[2]["results"], [first])
+
     async def test_retries_share_a_request_on_the_next_node(self) -> None:
         garbage = [1, {}, {"error": 1}, {"error": {"code": "x", "definite": True}}, failed(NO_LEADER, retryAfter="1")]
         whole = [LOST, NO_LEADER, bulk(SUCCESS.body), bulk(failed(NO_LEADER), failed(NO_LEADER))]
@@ -404,15 +415,14 @@ class Bounds(AsyncTest):
         self.tally = AsyncClient("http://127.0.0.1:1")
 
     async def test_a_burst_is_limited(self) -> None:
-        reads = [{"group": "g"}] * QUERY_PARTS_MAX
         for form, parts, call in [
-            (WRITES, WRITES.calls_max, lambda: self.tally.increase("g", "k")),
-            (READS, 100, lambda: self.tally.get("g")),
-            (QUERIES, 100, lambda: self.tally.query(*reads)),
-            (ALONE, QUERY_PARTS_MAX + 1, lambda: self.tally.query(*reads, {"group": "g"})),
+            (WRITES, WRITES.calls_max, lambda group: self.tally.increase(group, "k")),
+            (READS, 100, self.tally.get),
+            (QUERIES, 100, lambda group: self.tally.query(*[{"group": group}] * QUERY_PARTS_MAX)),
+            (ALONE, QUERY_PARTS_MAX + 1, lambda group: self.tally.query(*[{"group": group}] * (QUERY_PARTS_MAX + 1))),
         ]:
             self.sizes, self.most_in_flight = [], 0
-            await asyncio.gather(*(call() for _ in range(form.calls_max * (form.requests_max + 1))))
+            await asyncio.gather(*(call(f"g{i}") for i in range(form.calls_max * (form.requests_max + 1))))
             self.assertEqual([calls for calls, _ in self.sizes], [parts] * (form.requests_max + 1))
             self.assertEqual(self.most_in_flight, form.requests_max)
 
