@@ -21,6 +21,7 @@ const (
 	InvalidGroup          Code = "invalid_group"
 	Unauthenticated       Code = "unauthenticated"
 	Forbidden             Code = "forbidden"
+	Banned                Code = "banned"
 	UnsupportedGroup      Code = "unsupported_group"
 	RouteNotFound         Code = "route_not_found"
 	CounterNotFound       Code = "counter_not_found"
@@ -83,6 +84,7 @@ var codes = []CodeInfo{
 	{InvalidGroup, "The group ID is invalid.", 400, 10015, true},
 	{Unauthenticated, "The token is missing, invalid or expired.", 401, 0, true},
 	{Forbidden, "The caller may not do this.", 403, 10007, true},
+	{Banned, "The user is banned from writing.", 403, 10007, true},
 	{UnsupportedGroup, "Counters are disabled for this group.", 403, 10007, true},
 	{RouteNotFound, "There is nothing at this path.", 404, 0, true},
 	{CounterNotFound, "The counter does not exist.", 404, 0, true},

@@ -21,6 +21,7 @@ func TestCodes(t *testing.T) {
 		"invalid_group":           {400, 10015, true},
 		"unauthenticated":         {401, 0, true},
 		"forbidden":               {403, 10007, true},
+		"banned":                  {403, 10007, true},
 		"unsupported_group":       {403, 10007, true},
 		"route_not_found":         {404, 0, true},
 		"counter_not_found":       {404, 0, true},

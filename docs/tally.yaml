@@ -119,6 +119,10 @@ jwt-audience: ""
 # Without this file, a user may do nothing.
 user-rules-file: ""
 
+# With a prefix such as "ban:", the user ann cannot write while the counter "banned" of the
+# group ban:ann is above 0 (docs/using/access.md). Give all nodes the same prefix.
+ban-prefix: ""
+
 # Users whose older tokens are refused (docs/operating/monitoring.md). SIGHUP reloads the file.
 revoked-tokens-file: ""
 

@@ -12,8 +12,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tally/counter"
 	"tally/httpapi"
 	"tally/internal/access/identity"
+	"tally/internal/access/service"
 	"tally/internal/system/tlsfiles"
 )
 
@@ -89,6 +91,21 @@ func (c *Config) publishingSetting() string {
 		return "usersig-key-file"
 	}
 	return ""
+}
+
+func (c *Config) validateBans() error {
+	shortest := c.BanPrefix + "a"
+	switch {
+	case c.BanPrefix == "":
+		return nil
+	case c.Identity == IdentityNone:
+		return errors.New("ban-prefix has no effect with identity none, where every caller is an admin; set identity jwt")
+	case counter.CheckGroup(shortest) != nil || strings.Contains(c.BanPrefix, "*") || strings.Contains(c.BanPrefix, "{sub}"):
+		return fmt.Errorf(`ban-prefix %q is not valid; use the plain text that precedes a user's name in a group ID, such as "ban:"`, c.BanPrefix)
+	case service.RefuseGroups(c.RefuseGroups)(shortest) != nil:
+		return fmt.Errorf("refuse-groups matches the groups of ban-prefix %q, so nobody could be banned; change one of them", c.BanPrefix)
+	}
+	return nil
 }
 
 func (c *Config) validateVisitors() error {

@@ -194,6 +194,9 @@ type Config struct {
 	// UserRulesFile says what callers with the role user may do, see identity.Rules. Node.Reload
 	// reads it again.
 	UserRulesFile string
+	// BanPrefix, followed by a user's name, is the ID of a group. The user's writes are refused while
+	// its counter "banned" is above 0. Without a prefix, there are no bans.
+	BanPrefix string
 	// RevokedTokensFile names users whose older tokens are refused, see identity.Revocations.
 	// Node.Reload reads it again.
 	RevokedTokensFile string
@@ -335,7 +338,7 @@ func ParseInitialCluster(text string) ([]Member, error) {
 // Validate returns all problems of the configuration and what to do about them, one on each line.
 func (c *Config) Validate() error {
 	var problems []error
-	for _, check := range []func() error{c.validateNames, c.validateRedis, c.validatePeers, c.validateMembers, c.validateTimeouts, c.validateLimits, c.validateHistory, c.validateArchive, c.validatePeerTLS, c.validateHTTPTLS, c.validateSecondSecrets, c.validateCallers, c.validateUserSig, c.validateVisitors, c.validatePublished} {
+	for _, check := range []func() error{c.validateNames, c.validateRedis, c.validatePeers, c.validateMembers, c.validateTimeouts, c.validateLimits, c.validateHistory, c.validateArchive, c.validatePeerTLS, c.validateHTTPTLS, c.validateSecondSecrets, c.validateCallers, c.validateUserSig, c.validateVisitors, c.validateBans, c.validatePublished} {
 		// Two checks can read the same file.
 		if err := check(); err != nil && !slices.ContainsFunc(problems, func(known error) bool { return strings.Contains(known.Error(), err.Error()) }) {
 			problems = append(problems, err)

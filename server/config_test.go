@@ -94,6 +94,11 @@ func TestSettingsOfProviderAndRules(t *testing.T) {
 		"CLAIM=VALUE":                   func(c *server.Config) { provider(c); c.OIDCRequire = []string{"aal"} },
 		"oidc-user-prefix":              func(c *server.Config) { provider(c); c.OIDCUserPrefix = "\n" },
 		"user-rules-file: open":         func(c *server.Config) { provider(c); c.UserRulesFile = t.TempDir() + "/none" },
+		"ban-prefix has no effect":      func(c *server.Config) { c.BanPrefix = "ban:" },
+		`"ban:*" is not valid`:          func(c *server.Config) { provider(c); c.BanPrefix = "ban:*" },
+		`"ban:{sub}" is not valid`:      func(c *server.Config) { provider(c); c.BanPrefix = "ban:{sub}" },
+		`bb" is not valid`:              func(c *server.Config) { provider(c); c.BanPrefix = strings.Repeat("b", 128) },
+		"nobody could be banned":        func(c *server.Config) { provider(c); c.BanPrefix, c.RefuseGroups = "ban:", []string{"b*"} },
 		"user-rules-file has no effect": func(c *server.Config) { c.UserRulesFile = "rules.yaml" },
 	} {
 		config := server.Default()

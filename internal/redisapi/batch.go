@@ -141,7 +141,7 @@ func (p *pipeline) propose(b batch, atomic bool, key string) *counter.Error {
 		m.Operations = append(m.Operations, b[i].change.operations...)
 	}
 	result, err := p.server.service.Change(p.writeCtx, &p.caller, m)
-	// A single command can be refused as a whole, because of its idempotency key or a rule with "while".
+	// A single command can be refused as a whole, because of its idempotency key, a ban or a rule with "while".
 	if p.changed(err); err != nil && !atomic && len(b) == 1 && err.Code == b[0].change.expected {
 		p.out = b[0].change.appendUnmet(p.out, p.protocol, err.Value)
 		return nil

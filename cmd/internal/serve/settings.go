@@ -108,6 +108,7 @@ func (s *settings) flagGroups() []flagGroup {
 			f.StringVar(&c.JWTIssuer, "jwt-issuer", c.JWTIssuer, "required issuer (iss) of tokens (default: any)")
 			f.StringVar(&c.JWTAudience, "jwt-audience", c.JWTAudience, "required audience (aud) of tokens (default: tokens with an audience are refused)")
 			f.StringVar(&c.UserRulesFile, "user-rules-file", c.UserRulesFile, "YAML `file` with the rules for callers with the role user; anything that no rule allows is refused (default: users may do nothing)")
+			f.StringVar(&c.BanPrefix, "ban-prefix", c.BanPrefix, "`prefix` of the groups that ban users; with ban:, the writes of the user ann are refused as banned while the counter banned of the group ban:ann is above 0")
 			f.StringVar(&c.RevokedTokensFile, "revoked-tokens-file", c.RevokedTokensFile, "YAML `file` that lists users whose older tokens are revoked, each with a cutoff time; SIGHUP reloads it")
 			f.StringVar(&c.MetricsFor, "metrics-for", c.MetricsFor, "who may read /metrics: anyone, admin or nobody")
 			f.BoolVar(&c.Insecure, "insecure", c.Insecure, "allow clients without tokens or TLS, and nodes without TLS, on addresses other than loopback or behind a proxy")

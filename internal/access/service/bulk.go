@@ -64,7 +64,7 @@ func (s *Service) change(ctx context.Context, c *Caller, changes []BulkChange) {
 		if change.Err = s.check(c, m, &usage); change.Err != nil {
 			continue
 		}
-		if needed := usage.Gates(); needed != nil {
+		if needed := s.gatesOf(c, &usage); needed.count() > 0 {
 			if gated == nil {
 				gated = map[int]gates{}
 			}
@@ -93,7 +93,7 @@ func (s *Service) change(ctx context.Context, c *Caller, changes []BulkChange) {
 	for i := range changes {
 		if change := &changes[i]; change.Err == nil {
 			if change.Err = gated[i].explain(&change.Mutation, place.Explain(errs[next])); change.Err == nil {
-				change.Result, change.Err = s.checkOutcomes(c, mutations[next], len(gated[i]), &results[next])
+				change.Result, change.Err = s.checkOutcomes(c, mutations[next], gated[i].count(), &results[next])
 			}
 			next++
 		}
