@@ -62,6 +62,8 @@ func overSocket(c socketConfig) door {
 // socketData begins the messages of a socket that have values.
 const socketData = `{"type":"data"`
 
+var pong = ws.MustCompileFrame(ws.MaskFrame(ws.NewPongFrame(nil)))
+
 // socket is the WebSocket of a viewer. Read returns each message as one line.
 type socket struct {
 	conn net.Conn // tcp, or TLS over it
@@ -131,6 +133,12 @@ func (s *socket) next() error {
 	header, err := ws.ReadHeaderBuffer(s.frames, s.header[:])
 	if err != nil {
 		return err
+	}
+	if header.OpCode == ws.OpPing { // those of a node have no payload
+		if _, err := s.conn.Write(pong); err != nil {
+			return err
+		}
+		return s.next()
 	}
 	if header.OpCode != ws.OpText {
 		return fmt.Errorf("the socket has ended after %s", s.message)

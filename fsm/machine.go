@@ -40,11 +40,19 @@ type Meter interface {
 	Note(user string, atMs int64)
 }
 
+// Observer sees the operations of applied mutations, including those that have no events. The machine
+// calls it on Raft's apply goroutine, in log order, so it must not block.
+type Observer interface {
+	// Observe is called for each mutation that was not refused as a whole. The machine reuses m.
+	Observe(m *counter.Mutation)
+}
+
 // Config configures a Machine. All fields are optional.
 type Config struct {
 	Logger    hclog.Logger
 	Publisher Publisher // nil: no events are created
 	Meter     Meter     // nil: calls are not counted
+	Observer  Observer
 	// Fatal is called once if the log has an entry that this build cannot apply. The
 	// machine then refuses everything, so the process must end.
 	Fatal func(error)
@@ -64,6 +72,7 @@ type Machine struct {
 	logger    hclog.Logger
 	publisher Publisher
 	meter     Meter
+	observer  Observer
 	fatal     func(error)
 	metrics   *metrics
 	limits    idempotencyLimits
@@ -93,7 +102,7 @@ var _ raft.BatchingFSM = (*Machine)(nil)
 func NewMachine(config Config) *Machine { return newMachine(config, productLimits()) }
 
 func newMachine(config Config, limits idempotencyLimits) *Machine {
-	m := &Machine{logger: config.Logger, publisher: config.Publisher, meter: config.Meter, fatal: config.Fatal, limits: limits, highest: cmp.Or(config.HighestLevel, HighestLevel), state: newState(limits)}
+	m := &Machine{logger: config.Logger, publisher: config.Publisher, meter: config.Meter, observer: config.Observer, fatal: config.Fatal, limits: limits, highest: cmp.Or(config.HighestLevel, HighestLevel), state: newState(limits)}
 	if m.logger == nil {
 		m.logger = hclog.NewNullLogger()
 	}
@@ -152,6 +161,8 @@ func (m *Machine) applyEntry(entry *raft.Log) *Applied {
 		m.metrics.replays.Inc()
 	case applied.Err != nil:
 		m.metrics.refusals.Inc()
+	case m.observer != nil:
+		m.observer.Observe(&command.Mutation)
 	}
 	if m.publisher != nil {
 		m.publisher.Publish(entry.Index, m.events)

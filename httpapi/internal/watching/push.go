@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"tally/counter"
+	"tally/internal/events/live"
 	"tally/internal/system/nonblock"
 )
 
@@ -82,13 +83,13 @@ func (s *pushStream) chunk(out []byte, start int) []byte {
 func (s *pushStream) end(out []byte, start int) []byte { return s.chunk(s.sse.end(out, start), start) }
 
 // Tick implements live.Sink. A write would fail soon if the client had disconnected, so only quiet
-// streams are asked.
+// streams are asked, and those with a presence, whose viewer must leave the count in time.
 func (s *pushStream) Tick() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case s.closed:
-	case !s.written && !s.tcp.Connected():
+	case (!s.written || s.query.HasPresence()) && !s.tcp.Connected():
 		s.closeLocked()
 	case s.inDoubtLocked():
 		s.wakeLocked()
@@ -117,7 +118,7 @@ func (s *pushStream) refuseLocked(err *counter.Error) {
 	if !s.blocked {
 		_, _ = s.send(s.chunk(out, len(out)))
 	}
-	s.stopLocked(false)
+	s.stopLocked(live.Interrupted)
 	s.closeLocked()
 }
 
@@ -125,7 +126,7 @@ func (s *pushStream) refuseLocked(err *counter.Error) {
 func (s *pushStream) closeLocked() {
 	if !s.closed {
 		s.disconnectLocked(false)
-		s.stopLocked(true)
+		s.stopLocked(live.Left)
 		s.server.streams.open.Dec()
 	}
 }

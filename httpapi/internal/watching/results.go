@@ -184,5 +184,9 @@ func (w *awaitedResults) hasUnsentProgress() bool { return false }
 
 func (w *awaitedResults) close() {
 	w.stopTimer()
-	w.query.Close(!w.ended)
+	if w.ended {
+		w.query.Close(live.Interrupted)
+	} else {
+		w.query.Close(live.Left)
+	}
 }

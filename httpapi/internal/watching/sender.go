@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/counter"
+	"tally/internal/events/live"
 	"tally/internal/state/query"
 )
 
@@ -94,10 +95,10 @@ func (s *sender) authenticateLocked() {
 	}()
 }
 
-// stopLocked ends the query, if there is one. left says that the client has ended it on purpose.
-func (s *sender) stopLocked(left bool) {
+// stopLocked ends the query, if there is one.
+func (s *sender) stopLocked(stay live.Stay) {
 	if s.query != nil {
-		s.query.Close(left)
+		s.query.Close(stay)
 	}
 	s.query, s.missed = nil, false
 }

@@ -45,7 +45,8 @@ type Server struct {
 	encodingLocks                 [256]sync.Mutex // indexed by one byte of the hash of the user; see appendChangesInTurn
 	buffers                       sync.Pool       // of *[]byte, for replies
 	bodies                        sync.Pool       // of *decode.Body, for the messages of sockets
-	subscribed                    atomic.Int64    // the number of subscriptions on all sockets
+	routes                        routes
+	subscribed                    atomic.Int64 // the number of subscriptions on all sockets
 }
 
 // watchMetrics are the metrics of one carrier.

@@ -13,6 +13,7 @@ import (
 
 	"tally/counter"
 	"tally/internal/access/service"
+	"tally/internal/events/live"
 )
 
 // Limits of a socket. socketreader.go has those of the client's messages.
@@ -35,8 +36,8 @@ const (
 //
 // One goroutine reads (socketreader.go). The rounds of package live write the results of queries, and
 // each watch of groups has a goroutine (subscription.go), as has each request (socketrequests.go). A
-// timer sends progress messages, and ends a socket whose time is over. All of them write to the wire
-// under mu, without waiting.
+// timer sends progress messages and pings (socketpings.go), and ends a socket whose time is over. All of
+// them write to the wire under mu, without waiting.
 type socket struct {
 	wire
 	header  http.Header    // of the handshake
@@ -50,6 +51,9 @@ type socket struct {
 	session       *service.Session // nil before the first message; only the reader sets it
 	subscriptions map[int64]*subscription
 	added         int // subscriptions that replaced no other, up to subscriptionsUnchecked
+	presences     int // subscriptions with a presence
+	pings         pings
+	route         *route // nil without a proxy
 	requests      socketRequests
 	farewell      []byte    // the last frames, while the socket drains
 	idleSince     time.Time // when the last subscription or request ended
@@ -112,6 +116,7 @@ func (h *handshake) Serve() bool {
 	}
 	s.server.sockets.Inc()
 	s.mu.Lock()
+	s.route = s.server.routes.add(h.r)
 	s.timer = time.AfterFunc(authTimeout, s.tick)
 	s.mu.Unlock()
 	// The buffers of net/http would take more memory than the whole socket.
@@ -141,17 +146,28 @@ func (s *socket) tick() {
 		s.failLocked(s.session.Refusal())
 	case len(s.subscriptions) == 0 && time.Since(s.idleSince) >= socketIdleTimeout:
 		s.beginClosingLocked(nil, ws.StatusNormalClosure)
+	case s.presences > 0 && s.pings.exhausted(time.Now()):
+		s.removeAllLocked(live.Left)
+		s.beginClosingLocked(nil, ws.StatusGoingAway)
 	default:
-		if !time.Now().Before(s.due) {
+		if !time.Now().Before(s.nextWriteLocked()) {
 			s.sendLocked(appendProgressMessage(nil))
 		}
 		s.setTimerLocked()
 	}
 }
 
-// setTimerLocked makes the timer fire when progress is due, or when the token expires.
+// nextWriteLocked returns when progress or a ping is due.
+func (s *socket) nextWriteLocked() time.Time {
+	if s.presences > 0 && s.pings.due.Before(s.due) {
+		return s.pings.due
+	}
+	return s.due
+}
+
+// setTimerLocked makes the timer fire when a write is due, or when the token expires.
 func (s *socket) setTimerLocked() {
-	next := s.due
+	next := s.nextWriteLocked()
 	if expires := s.session.Caller().Principal.Expires; !expires.IsZero() && expires.Before(next) {
 		next = expires
 	}
@@ -166,7 +182,11 @@ func (s *socket) sendLocked(frames []byte) {
 	if s.state != socketOpen && s.state != socketDraining {
 		return
 	}
-	s.due = time.Now().Add(progressInterval - jitter(progressJitter))
+	now := time.Now()
+	s.due = now.Add(progressInterval - jitter(progressJitter))
+	if s.presences > 0 && s.pings.take(now) {
+		frames = appendFrame(slices.Clip(frames), ws.OpPing, nil)
+	}
 	if len(s.requests.running) > 0 && !s.blocked {
 		// A server that stops sets a deadline, and a request can take longer than that.
 		_ = s.conn.SetWriteDeadline(time.Time{})
@@ -208,7 +228,11 @@ func (s *socket) beginClosingLocked(last []byte, status ws.StatusCode) {
 	if s.state != socketOpen {
 		return
 	}
-	s.removeAllLocked(false)
+	if s.pings.unanswered > 0 {
+		s.removeAllLocked(s.pings.stay(time.Now()))
+	} else {
+		s.removeAllLocked(live.Interrupted)
+	}
 	s.state = socketDraining
 	s.farewell = appendFrame(last, ws.OpClose, ws.NewCloseFrameBody(status, ""))
 	s.sayFarewellLocked()
@@ -242,15 +266,16 @@ func (s *socket) closeLocked() {
 	s.state = socketClosed
 	s.finished.Broadcast()
 	s.requests.cancel()
-	s.removeAllLocked(false)
+	s.removeAllLocked(s.pings.stay(time.Now()))
+	s.server.routes.remove(s.route)
 	s.timer.Stop()
 	s.disconnectLocked(false)
 	s.server.sockets.Dec()
 }
 
-func (s *socket) removeAllLocked(left bool) {
+func (s *socket) removeAllLocked(stay live.Stay) {
 	for _, u := range s.subscriptions {
-		u.removeLocked(left)
+		u.removeLocked(stay)
 	}
 }
 

@@ -10,10 +10,13 @@
 // its newest Value, so no message waits for a slow viewer. Between rounds, the goroutine rests.
 //
 // A Presence counts a viewer in a counter. The node holds a lease for it, and renews the viewer's
-// contribution three times per ttl. A lease lingers after its last Presence, so that a client can
-// reconnect without a write. If the client has left on purpose, the node then withdraws the
-// contribution, and otherwise lets it expire. Nodes do not know of each other's viewers: one that sees
-// the withdrawal of a contribution for which it has a lease contributes again.
+// contribution three times per ttl (presence.go). While the node's own state would refuse that, as in a
+// closed group, the lease waits and proposes nothing (preconditions.go).
+//
+// Nodes do not know of each other's viewers. A node that loses a viewer therefore withdraws nothing, but
+// proposes a farewell, which shortens the contribution's deadline to the viewer's Stay (departure.go).
+// A node that still has a Presence of that viewer sees the farewell in the log, and renews the
+// contribution before it expires (losses.go).
 //
 // The package knows nothing of HTTP or of permissions.
 package live
@@ -121,7 +124,7 @@ func Open(config Config) *Engine {
 	e.running.Go(e.run)
 	e.running.Go(e.watchContact)
 	for class := range e.presence {
-		e.running.Go(func() { e.presence[class].run(e.ctx, e.mayWithdraw) })
+		e.running.Go(func() { e.presence[class].run(e.ctx, e.mayShorten) })
 	}
 	return e
 }
@@ -136,16 +139,19 @@ func (e *Engine) Close() {
 // Publish marks what the events of an applied entry have changed. Its time does not depend on the
 // number of viewers.
 func (e *Engine) Publish(events []counter.Event) {
-	for class := range e.presence {
-		e.presence[class].withdrawn.publish(events)
-	}
+	e.noteRemovals(events)
 	if e.topics.publish(events) {
 		signal(e.work)
 	}
 }
 
-// Restored makes the engine read all parts again, because a snapshot has replaced the state.
+// Restored makes the engine read all parts and renew all presences, because a snapshot has replaced the
+// state.
 func (e *Engine) Restored() {
+	for class := range e.presence {
+		losses := &e.presence[class].losses
+		losses.unknown.Store(losses.wanted.Load())
+	}
 	e.topics.markAll()
 	signal(e.work)
 }

@@ -17,8 +17,8 @@ const (
 	renewalsPerTTL = 3
 	// scanInterval is how often the node looks for contributions to renew.
 	scanInterval = 200 * time.Millisecond
-	// linger is how long a presence is remembered after its last stream. A client that reconnects
-	// or polls again within that time costs no change.
+	// linger is how long a presence is remembered after its last stream. A client that polls again
+	// within that time costs no change.
 	linger = 2 * time.Second
 	// renewalBatchMax is how many contributions one log entry renews.
 	renewalBatchMax = 250
@@ -49,19 +49,21 @@ type lease struct {
 
 	operation Renewal
 	holders   map[*Presence]struct{}
-	due       time.Time      // of the next renewal; zero before the first attempt
-	left      time.Time      // when the last holder left
-	gone      bool           // that holder's client has left on purpose
+	due       time.Time // of the next renewal; zero before the first attempt
+	left      time.Time // when the last holder left
+	leaving   bool      // the next scan shortens the contribution to that holder's stay
+	stay      Stay
+	obstacle  precondition   // unless nil, the next renewal comes as soon as it holds
 	asked     bool           // a holder has arrived since due; a long poll may end before the next scan
 	refusal   *counter.Error // of the last attempt
 	noRoom    bool           // the state was full for it; only run and its batches use it
 }
 
-// presence renews the contributions of the viewers of this node, and withdraws those of the viewers
+// presence renews the contributions of the viewers of this node, and shortens those of the viewers
 // who have left.
 type presence struct {
-	work      chan struct{} // holds a value when fresh may have elements
-	withdrawn withdrawals
+	work   chan struct{} // holds a value when fresh may have elements
+	losses losses
 
 	mu      sync.Mutex
 	backend Backend
@@ -84,16 +86,23 @@ func (e *Engine) countLeases() (count float64) {
 	return count
 }
 
-// Presence keeps a contribution alive until it is closed.
-type Presence struct {
-	all       *presence
-	lease     *lease
-	connected func() bool
+// A Holder is the client of a Presence. Its methods are called on other goroutines, and must not block.
+type Holder interface {
+	// Connected is asked before each renewal.
+	Connected() bool
+	// Counted is called when a renewal has ended a refusal.
+	Counted()
 }
 
-// Present starts to keep a contribution alive. connected is asked before each renewal. The caller
-// must close the presence.
-func (e *Engine) Present(backend Backend, sponsor Sponsor, o *Renewal, connected func() bool) (*Presence, *counter.Error) {
+// Presence keeps a contribution alive until it is closed.
+type Presence struct {
+	all    *presence
+	lease  *lease
+	holder Holder
+}
+
+// Present starts to keep a contribution alive. The caller must close the presence.
+func (e *Engine) Present(backend Backend, sponsor Sponsor, o *Renewal, holder Holder) (*Presence, *counter.Error) {
 	p := &e.presence[sponsor.Class]
 	id := presenceID{contributionID{counter.Name{Group: o.Group, Key: o.Counters[0].Key}, o.Contributor}, o.Expiry.Ms}
 	p.mu.Lock()
@@ -106,13 +115,13 @@ func (e *Engine) Present(backend Backend, sponsor Sponsor, o *Renewal, connected
 		}
 		l = &lease{sponsor: sponsor, ttlMs: ttlMs, left: time.Now(), written: make(chan struct{}), holders: map[*Presence]struct{}{}}
 		p.leases[id], p.fresh = l, append(p.fresh, l)
-		p.withdrawn.wanted.Store(true)
+		p.losses.wanted.Store(true)
 		signal(p.work)
 	}
-	one := &Presence{all: p, lease: l, connected: connected}
+	one := &Presence{all: p, lease: l, holder: holder}
 	p.backend, l.operation, l.holders[one] = backend, *o, struct{}{}
-	l.operation.Expiry.Ms = l.ttlMs
-	l.asked = !time.Now().Before(l.due)
+	l.operation.Expiry.Ms, l.leaving = l.ttlMs, false
+	l.asked = l.obstacle != nil || !time.Now().Before(l.due)
 	return one, nil
 }
 
@@ -135,21 +144,21 @@ func (one *Presence) Refusal() *counter.Error {
 	return one.lease.refusal
 }
 
-// Close ends the presence. left says that its client has left on purpose. Unless another presence has
-// the contribution after the linger, it is then withdrawn, and otherwise it expires.
-func (one *Presence) Close(left bool) {
+// Close ends the presence. Unless another presence on any node has the contribution, it expires after
+// the stay.
+func (one *Presence) Close(stay Stay) {
 	one.all.mu.Lock()
 	defer one.all.mu.Unlock()
 	delete(one.lease.holders, one)
-	one.lease.gone = left && one.lease.refusal == nil
+	one.lease.stay, one.lease.leaving = stay, len(one.lease.holders) == 0 && stay.shortens(one.lease.ttlMs)
 	if one.lease.refusal == nil { // otherwise clients that keep asking would keep the refusal
 		one.lease.left = time.Now()
 	}
 }
 
-// run sets, renews and withdraws contributions until ctx ends. Those that arrive during a batch form
+// run sets, renews and shortens contributions until ctx ends. Those that arrive during a batch form
 // the next.
-func (p *presence) run(ctx context.Context, mayWithdraw func() bool) {
+func (p *presence) run(ctx context.Context, mayShorten func() bool) {
 	var scan <-chan time.Time // nil while there are no leases
 	var scanned, stalled time.Time
 	for {
@@ -164,18 +173,18 @@ func (p *presence) run(ctx context.Context, mayWithdraw func() bool) {
 				stalled = time.Now()
 			}
 			scanned = time.Now()
-			due, gone, empty := p.scan(scanned)
-			if scan = nil; !empty {
+			found := p.scan(scanned)
+			if scan = nil; !found.empty {
 				scan = time.After(scanInterval)
 			}
-			for _, leases := range due {
+			for _, leases := range [][]*lease{append(found.due, p.cleared(ctx, found.waiting)...), found.noRoom} {
 				inBatches(leases, func(batch []*lease) {
 					p.renewApart(ctx, slices.DeleteFunc(batch, p.abandoned))
 				})
 			}
-			if time.Since(stalled) > afterStall && time.Since(scanned) < stallMin && mayWithdraw() {
+			if time.Since(stalled) > afterStall && time.Since(scanned) < stallMin && mayShorten() {
 				// There is no second attempt, because the ttl ends the contribution anyway.
-				inBatches(gone, func(batch []*lease) { p.renewApart(ctx, batch) })
+				inBatches(found.farewells, func(batch []*lease) { p.renewApart(ctx, batch) })
 			}
 		case <-ctx.Done():
 			return
@@ -210,34 +219,51 @@ func inBatches(leases []*lease, renew func(batch []*lease)) {
 	_ = renewals.Wait()
 }
 
-// scan returns the leases to renew, apart from those that found no room, and forgets those without
-// holders. It returns a forgotten lease in gone if its viewer has left, with a withdrawal as its operation.
-func (p *presence) scan(now time.Time) (due [2][]*lease, gone []*lease, empty bool) {
-	withdrawn := p.withdrawn.take()
+// findings are the work that a scan has found.
+type findings struct {
+	due, noRoom []*lease // to renew; the state was full for those in noRoom
+	waiting     map[precondition][]*lease
+	farewells   []*lease
+	empty       bool // no lease is left
+}
+
+// scan sorts the leases by what they need, and forgets those without holders.
+func (p *presence) scan(now time.Time) findings {
+	found := findings{waiting: map[precondition][]*lease{}}
+	lost, unknown := p.losses.take()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id, l := range p.leases {
-		if !l.due.IsZero() && withdrawn[id.contributionID] {
-			l.due = now
+		if l.due.IsZero() {
+			continue
+		}
+		if l.leaving {
+			found.farewells = append(found.farewells, l.farewell())
+		}
+		if l.leaving || lost[id.contributionID] || unknown {
+			l.due, l.asked, l.leaving = now, false, false // only a client that is here, or returns, renews
+		}
+		if l.obstacle == nil && lost[contributionID{Name: id.Name}] {
+			l.obstacle = existence(id.Name)
 		}
 		switch {
-		case l.due.IsZero():
 		case len(l.holders) == 0 && now.Sub(l.left) >= linger:
 			delete(p.leases, id)
 			p.charges.remove(l.sponsor, l.ttlMs)
-			if l.gone && l.refusal == nil {
-				l.operation.Operation = counter.Operation{Kind: counter.Withdraw, Group: id.Group, Keys: []string{id.Key}, Contributor: id.user}
-				gone = append(gone, l)
+		case len(l.holders) == 0 && !l.asked:
+		case now.Before(l.due):
+			if l.obstacle != nil {
+				found.waiting[l.obstacle] = append(found.waiting[l.obstacle], l)
 			}
-		case len(l.holders) == 0 && !l.asked, now.Before(l.due):
 		case l.noRoom:
-			due[1] = append(due[1], l)
+			found.noRoom = append(found.noRoom, l)
 		default:
-			due[0] = append(due[0], l)
+			found.due = append(found.due, l)
 		}
 	}
-	p.withdrawn.wanted.Store(len(p.leases) > 0)
-	return due, gone, len(p.leases) == 0
+	found.empty = len(p.leases) == 0
+	p.losses.wanted.Store(!found.empty)
+	return found
 }
 
 // abandoned reports whether all clients of a lease have disconnected, even if their streams have
@@ -246,14 +272,14 @@ func (p *presence) abandoned(l *lease) bool {
 	p.mu.Lock()
 	holders, asked := slices.Collect(maps.Keys(l.holders)), l.asked
 	p.mu.Unlock()
-	return !asked && !slices.ContainsFunc(holders, func(one *Presence) bool { return one.connected() })
+	return !asked && !slices.ContainsFunc(holders, func(one *Presence) bool { return one.holder.Connected() })
 }
 
 // renewApart renews a batch in one log entry, and one more for each gate. The leader can refuse a whole
 // entry because of a single group or contribution. renewApart then proposes smaller parts, so that the
 // others are renewed, and do not see another tenant's error. The parts share one round trip.
 func (p *presence) renewApart(ctx context.Context, batch []*lease) {
-	if len(batch) == 0 {
+	if batch = p.allowed(ctx, batch); len(batch) == 0 {
 		return
 	}
 	began, parts := time.Now(), partition(p, batch, func(r *Renewal) counter.Gate { return r.Gate })
@@ -346,12 +372,19 @@ func (p *presence) record(part []*lease, began time.Time, result *counter.Result
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, l := range part {
+		wasRefused := l.refusal != nil
 		l.due, l.asked, l.refusal, l.noRoom = began, false, err, isStateFull(err)
-		if err == nil || l.noRoom || isRefusedByState(err) {
-			l.due = began.Add(time.Duration(l.operation.Expiry.Ms) * time.Millisecond / renewalsPerTTL)
-		}
 		if err == nil {
 			l.refusal = result.Outcomes[i].Refused
+		}
+		l.obstacle = l.operation.obstacle(l.refusal)
+		if err == nil || l.noRoom || l.obstacle != nil || isRefusedByState(err) {
+			l.due = began.Add(time.Duration(l.operation.Expiry.Ms) * time.Millisecond / renewalsPerTTL)
+		}
+		if wasRefused && l.refusal == nil {
+			for one := range l.holders {
+				one.holder.Counted()
+			}
 		}
 	}
 }

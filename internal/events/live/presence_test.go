@@ -36,6 +36,12 @@ func (l distantLeader) TryProposeAll(_ context.Context, mutations []*counter.Mut
 	return results, errs, backlog
 }
 
+// connected is a client that stays.
+type connected struct{}
+
+func (connected) Connected() bool { return true }
+func (connected) Counted()        {}
+
 // room has an engine whose viewers stay present for 1 second after each renewal.
 type room struct {
 	*Engine
@@ -52,7 +58,7 @@ func openRoom(t *testing.T, refusals map[string]counter.Code) *room {
 func (r *room) enter(sponsor Sponsor, group string) (*Presence, *counter.Error) {
 	r.viewers++
 	o := counter.Operation{Group: group, Contributor: strconv.Itoa(r.viewers), Counters: []counter.Counter{{Key: "viewers"}}, Expiry: counter.Expiry{Ms: 1000}}
-	return r.Present(r.leader, sponsor, &Renewal{Operation: o}, func() bool { return true })
+	return r.Present(r.leader, sponsor, &Renewal{Operation: o}, connected{})
 }
 
 func (r *room) mustEnter(t *testing.T, class admission.Class, group string) *Presence {
@@ -136,12 +142,12 @@ func TestShortPollsKeepAViewerPresent(t *testing.T) {
 			began := time.Now()
 			var left time.Time
 			for ; time.Since(began) < 10*ttl; time.Sleep(pause) {
-				p, err := r.Present(leader, Sponsor{Class: admission.Users}, &Renewal{Operation: o}, func() bool { return true })
+				p, err := r.Present(leader, Sponsor{Class: admission.Users}, &Renewal{Operation: o}, connected{})
 				if err != nil {
 					t.Fatal(err)
 				}
 				p.Wait(t.Context())
-				p.Close(false)
+				p.Close(Interrupted)
 				left = time.Now()
 			}
 			time.Sleep(ttl)
@@ -193,7 +199,7 @@ func TestPresenceBeyondTheAllowanceHasALongerTTL(t *testing.T) {
 				viewers = append(viewers, r.wantTTL(t, elsewhere, time.Second))
 				for _, p := range viewers {
 					p.Wait(t.Context())
-					p.Close(false)
+					p.Close(Interrupted)
 				}
 				time.Sleep(2 * linger)
 			}

@@ -14,15 +14,15 @@ import (
 // countingLeader counts the operations of each kind. The next change after a stall takes that long.
 type countingLeader struct {
 	distantLeader
-	renewals, withdrawals, stall atomic.Int64
+	renewals, farewells, stall atomic.Int64
 }
 
 func (l *countingLeader) TryProposeAll(ctx context.Context, mutations []*counter.Mutation) ([]counter.Result, []*counter.Error, bool) {
 	time.Sleep(time.Duration(l.stall.Swap(0)))
 	for _, m := range mutations {
 		for _, o := range m.Operations {
-			if o.Kind == counter.Withdraw {
-				l.withdrawals.Add(1)
+			if isFarewell(&o) {
+				l.farewells.Add(1)
 			} else {
 				l.renewals.Add(1)
 			}
@@ -34,7 +34,7 @@ func (l *countingLeader) TryProposeAll(ctx context.Context, mutations []*counter
 func (l *countingLeader) enter(t *testing.T, r *room, user string) *Presence {
 	t.Helper()
 	o := counter.Operation{Kind: counter.Contribute, Group: "room", Contributor: user, Counters: []counter.Counter{{Key: "viewers"}}, Expiry: counter.Expiry{Ms: time.Hour.Milliseconds()}}
-	p, err := r.Present(l, Sponsor{Class: admission.Users}, &Renewal{Operation: o}, func() bool { return true })
+	p, err := r.Present(l, Sponsor{Class: admission.Users}, &Renewal{Operation: o}, connected{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func (l *countingLeader) enter(t *testing.T, r *room, user string) *Presence {
 	return p
 }
 
-// In a sequence, "+" opens a tab, "l" leaves one, "b" breaks one, and "." waits for the linger to end.
+// In a sequence, "+" opens a tab, "l" leaves one, "b" breaks one, and "." waits for a scan.
 func TestEverySequenceOfTabs(t *testing.T) {
 	const steps, length = "+lb.", 5
 	for number := range 1 << (2 * length) {
@@ -58,22 +58,22 @@ func TestEverySequenceOfTabs(t *testing.T) {
 				case step == '+':
 					tabs, gone = append(tabs, leader.enter(t, r, "ann")), false
 				case step == '.':
-					if time.Sleep(linger + time.Second); gone {
+					if time.Sleep(scanInterval + 3*roundTrip); gone {
 						want, gone = want+1, false
 					}
 				case len(tabs) > 0:
-					tabs[0].Close(step == 'l')
+					tabs[0].Close(map[byte]Stay{'l': Left, 'b': Interrupted}[step])
 					tabs, gone = tabs[1:], step == 'l' && len(tabs) == 1
 				}
-				if got := leader.withdrawals.Load(); got != want {
-					t.Fatalf("%s: %d withdrawals, want %d", sequence, got, want)
+				if got := leader.farewells.Load(); got != want {
+					t.Fatalf("%s: %d farewells, want %d", sequence, got, want)
 				}
 			}
 		})
 	}
 }
 
-func TestOnlyTheWithdrawalOfANodeIsAnswered(t *testing.T) {
+func TestRemovedViewerIsRenewed(t *testing.T) {
 	withdrawal := counter.Event{Kind: counter.Decrease, Group: "room", Key: "viewers", Contributor: "ann"}
 	byUser, ofAnother := withdrawal, withdrawal
 	byUser.User, ofAnother.Contributor = "ann", "bob"
@@ -81,9 +81,9 @@ func TestOnlyTheWithdrawalOfANodeIsAnswered(t *testing.T) {
 		events []counter.Event
 		want   int64
 	}{
-		"by a node":           {[]counter.Event{ofAnother, withdrawal}, 1},
+		"by an expiry":        {[]counter.Event{ofAnother, withdrawal}, 1},
 		"beside an expiry":    {[]counter.Event{{Kind: counter.Delete, Group: "old", Expired: true}, withdrawal}, 1},
-		"by the user":         {[]counter.Event{byUser}, 0},
+		"by the user":         {[]counter.Event{byUser}, 1},
 		"of another user":     {[]counter.Event{ofAnother}, 0},
 		"by an exclusive key": {[]counter.Event{withdrawal, {Kind: counter.Increase, Group: "room", Key: "away", Contributor: "ann"}}, 0},
 	} {
@@ -99,20 +99,31 @@ func TestOnlyTheWithdrawalOfANodeIsAnswered(t *testing.T) {
 	}
 }
 
-func TestStalledNodeWithdrawsNobody(t *testing.T) {
+func TestMissedFarewellIsAnswered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, leader := openRoom(t, nil), new(countingLeader)
+		leader.enter(t, r, "ann")
+		r.Restored()
+		if time.Sleep(time.Second); leader.renewals.Load() != 2 {
+			t.Errorf("%d renewals, want one before the snapshot and one after it", leader.renewals.Load())
+		}
+	})
+}
+
+func TestStalledNodeShortensNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r, leader := openRoom(t, nil), new(countingLeader)
 		ann := leader.enter(t, r, "ann")
 		leader.stall.Store(int64(15 * time.Second))
 		bob := leader.enter(t, r, "bob")
 		time.Sleep(2 * tickInterval)
-		ann.Close(true)
-		if time.Sleep(time.Minute); leader.withdrawals.Load() != 0 {
-			t.Error("a client that may have fled from the stall was withdrawn")
+		ann.Close(Left)
+		if time.Sleep(time.Minute); leader.farewells.Load() != 0 {
+			t.Error("a client that may have fled from the stall has got a farewell")
 		}
-		bob.Close(true)
-		if time.Sleep(time.Minute); leader.withdrawals.Load() != 1 {
-			t.Error("the node has not begun to withdraw again")
+		bob.Close(Left)
+		if time.Sleep(time.Minute); leader.farewells.Load() != 1 {
+			t.Error("the node has not begun to shorten again")
 		}
 	})
 }
