@@ -33,6 +33,8 @@ type site struct {
 	ctx  context.Context
 	dir  string
 	node *launch.Node
+	// others, if there are any, are the second and third node in the settings.
+	others []*launch.Node
 	// address is the proxy's, and url is where visitors reach it.
 	address, url string
 	tls          *tls.Config
@@ -121,17 +123,22 @@ func (s *site) write(name, text string) string {
 	return path
 }
 
-func (s *site) start(env []string, program string, args ...string) {
+func (s *site) start(env []string, program string, args ...string) *launch.Process {
 	proxy, err := launch.Start(filepath.Join(s.dir, "proxy.log"), env, program, args...)
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	s.t.Cleanup(func() { _, _ = proxy.End(syscall.SIGKILL, timeout) })
+	return proxy
 }
 
 // localSettings returns a file of settings in which all nodes are the site's.
 func (s *site) localSettings(file string, replacements ...string) string {
-	text := regexp.MustCompile(`(10\.0\.0\.\d|127\.0\.0\.1):8101`).ReplaceAllString(read(s.t, file), s.node.HTTPAddr)
+	text := read(s.t, file)
+	for i, n := range s.others {
+		text = strings.ReplaceAll(text, fmt.Sprintf("10.0.0.%d:8101", i+2), n.HTTPAddr)
+	}
+	text = regexp.MustCompile(`(10\.0\.0\.\d|127\.0\.0\.1):8101`).ReplaceAllString(text, s.node.HTTPAddr)
 	for pair := range slices.Chunk(replacements, 2) {
 		if !strings.Contains(text, pair[0]) {
 			s.t.Fatalf("%s lacks %q", file, pair[0])
@@ -166,10 +173,15 @@ func (s *site) localNginx(file string, replacements ...string) string {
 }
 
 func (s *site) startHAProxy() {
+	s.start(nil, "haproxy", "-db", "-n", "100", "-f", s.write("haproxy.cfg", s.localHAProxy()))
+}
+
+// localHAProxy is localSettings with the site's own port, and without the port for Redis clients.
+func (s *site) localHAProxy() string {
 	text := s.localSettings("haproxy/haproxy.cfg", "bind :80", "bind "+s.address,
 		"timeout check 3s", "timeout check 1m") // a busy machine is slow to answer
 	text, _, _ = strings.Cut(text, "# For Redis")
-	s.start(nil, "haproxy", "-db", "-n", "100", "-f", s.write("haproxy.cfg", text))
+	return text
 }
 
 // startCaddy starts a Caddy that listens on one port of loopback, and takes its certificate from a CA

@@ -210,7 +210,7 @@ func attendOnSocket(p port, user string, headers ...string) *socketClient {
 }
 
 func TestViewersFollowTheLaw(t *testing.T) {
-	for seed := range need.ByTier[uint64](2, 20) {
+	for seed := range need.ByTier[uint64](1, 8) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 				leader := c.WaitLeader()

@@ -69,6 +69,9 @@ contents:
   - src: ../caddy/Caddyfile
     dst: /usr/share/tally/Caddyfile
     file_info: {mode: 0644}
+  - src: ../sysctl/tally-proxy.conf
+    dst: /usr/share/tally/tally-proxy.conf
+    file_info: {mode: 0644}
   - src: ${SHARE}/tally.yaml
     dst: /usr/share/doc/tally/tally.yaml
     file_info: {mode: 0644}

@@ -53,7 +53,7 @@ debian_packages() { # $1: tool
     fsfreeze) echo util-linux ;;
     nft) echo nftables ;;
     nginx-stream) echo nginx libnginx-mod-stream ;;
-    pgrep) echo procps ;;
+    pgrep | sysctl) echo procps ;;
     podman) echo podman runc netavark aardvark-dns iptables ;;
     predis) echo php-cli php-predis ;;
     promtool) echo prometheus ;;

@@ -74,7 +74,7 @@ func (p *proxies) makeCertificate(dir string) (string, error) {
 // localSettings returns the shipped settings for HTTP, with the addresses of this run.
 func localSettings(shipped, bind, source string, nodes []*launch.Node) (string, error) {
 	settings, _, _ := strings.Cut(shipped, "listen tally_redis")
-	replacements := []string{"bind :80\n", "bind " + bind + "\n    source " + source + "\n"}
+	replacements := []string{"bind :80 ", "source " + source + "\n    bind " + bind + " "}
 	for i, n := range nodes {
 		replacements = append(replacements, fmt.Sprintf("10.0.0.%d:8101", i+1), n.HTTPAddr)
 	}
