@@ -152,7 +152,7 @@ func liveEvents(changes *[liveStreams]int64) func(revision uint64, timeMs int64)
 }
 
 func (g *generatedHistory) ID() string                    { return g.clusterID }
-func (*generatedHistory) Now() time.Time                  { return time.Now() }
+func (*generatedHistory) AgeTime() time.Time              { return time.Now() }
 func (*generatedHistory) OtherMembers() ([]string, bool)  { return nil, true }
 func (*generatedHistory) List() (map[string]int64, error) { return nil, nil }
 func (*generatedHistory) Remove(string) error             { return errors.ErrUnsupported }

@@ -40,10 +40,17 @@ const (
 func (n *Node) expire(ctx context.Context) {
 	pause := expireInterval
 	var latency time.Duration // of the last proposal
+	var idle idleClock
 	for raftnode.Sleep(ctx, pause) {
 		pause = expireInterval
 		created := n.proposer.Expiring.Swap(0)
-		if !n.raft.Ready() || !n.hasExpired() && !n.needsCommand() {
+		stampMaxMs := idle.nowMs(n.machine.TimeMs(), n.config.Monotonic())
+		if !n.raft.Ready() {
+			continue
+		}
+		if n.hasExpired() {
+			stampMaxMs = 0
+		} else if !n.needsCommand(stampMaxMs) {
 			continue
 		}
 		count, backlogPause := uint64(expireCountMax), expirePause
@@ -57,7 +64,7 @@ func (n *Node) expire(ctx context.Context) {
 			count += 2 * uint64(created)
 		}
 		began := time.Now()
-		err := n.proposeExpiry(ctx, count)
+		err := n.proposeExpiry(ctx, count, stampMaxMs)
 		latency = time.Since(began)
 		switch {
 		case err != nil:
@@ -71,11 +78,11 @@ func (n *Node) expire(ctx context.Context) {
 }
 
 // proposeExpiry removes about count of each sort, with commands that are small enough not to block the
-// state machine. It leaves most of ProposalsMax to clients.
-func (n *Node) proposeExpiry(ctx context.Context, count uint64) *counter.Error {
+// state machine. It leaves most of ProposalsMax to clients. stampMaxMs limits their time, unless it is 0.
+func (n *Node) proposeExpiry(ctx context.Context, count uint64, stampMaxMs int64) *counter.Error {
 	command := fsm.Command{Type: fsm.TypeExpire, ExpireMax: min(count, expireHurriedMax)}
 	copies := min(1+int((count-1)/expireHurriedMax), expireCommandsMax, 1+n.config.ProposalsMax/4)
-	return n.proposer.ProposeCopies(ctx, &command, copies)
+	return n.proposer.ProposeCopies(ctx, &command, copies, stampMaxMs)
 }
 
 // expiryBacklog returns how long ago the oldest thing expired that is not removed yet.
@@ -86,15 +93,31 @@ func (n *Node) expiryBacklog() time.Duration {
 
 func (n *Node) hasExpired() bool { return n.machine.NextDeadline() <= n.Now().UnixMilli() }
 
-// needsCommand reports whether the state has waited for a command for more than idleMax.
-func (n *Node) needsCommand() bool {
-	return n.machine.IdleSinceMs() < n.Now().Add(-idleMax).UnixMilli()
+// needsCommand reports whether the state has waited for a command for more than idleMax, both by the
+// cluster's time and by that of an idleClock.
+func (n *Node) needsCommand(idleNowMs int64) bool {
+	return n.machine.IdleSinceMs() < min(n.Now().UnixMilli(), idleNowMs)-idleMax.Milliseconds()
+}
+
+// An idleClock continues log time with the monotonic clock. Log time never goes back, so a command that
+// nobody has asked for must not put the time of a wrong wall clock into the log.
+type idleClock struct {
+	logTimeMs int64
+	seen      time.Duration // the monotonic time at which logTimeMs was first seen
+}
+
+func (c *idleClock) nowMs(logTimeMs int64, monotonic time.Duration) int64 {
+	if logTimeMs != c.logTimeMs {
+		c.logTimeMs, c.seen = logTimeMs, monotonic
+	}
+	return logTimeMs + (monotonic - c.seen).Milliseconds()
 }
 
 // ExpireDue reads Config.Clock again, and returns when everything that is due has expired. A leader
 // soon does both by itself, so this is only for tests that move the clock. It fails on a follower.
 func (n *Node) ExpireDue(ctx context.Context) error {
 	n.updateClock()
+	n.age.CatchUp()
 	for { // at least one command, which advances log time
 		if err := n.proposer.ProposeCommand(ctx, &fsm.Command{Type: fsm.TypeExpire, ExpireMax: expireHurriedMax}, false); err != nil {
 			return err

@@ -2,6 +2,28 @@ package cluster
 
 import "time"
 
+// AgeTime returns the time by which old data is deleted. It is behind Now for a while after a start, an
+// outage or a step of the clocks; see logtime.AgeClock.
+func (n *Node) AgeTime() time.Time { return n.age.Now() }
+
+// ageTimeKey has AgeTime at the last clean stop, in Unix milliseconds. A start applies the log again, and
+// would otherwise serve events that had already expired.
+var ageTimeKey = []byte("AgeTime")
+
+// savedAgeTime ignores errors, because without the time, data only stays for longer.
+func (n *Node) savedAgeTime() time.Time {
+	ms, _ := n.config.Storage.Stable.GetUint64(ageTimeKey)
+	return time.UnixMilli(int64(ms))
+}
+
+func (n *Node) saveAgeTime() error {
+	aged := n.AgeTime()
+	if aged.Equal(n.age.Start) {
+		return nil
+	}
+	return n.config.Storage.Stable.SetUint64(ageTimeKey, uint64(aged.UnixMilli()))
+}
+
 // logTimeAhead returns how far log time is ahead of the voters' clocks, if this node leads and the
 // difference is worth reporting. A follower may know only its own clock, which can be the wrong one.
 func (n *Node) logTimeAhead() time.Duration {

@@ -265,6 +265,8 @@ type Config struct {
 	Network     peer.Network
 	OpenStorage func(storage.Config) (*storage.Store, error)
 	Clock       func() time.Time
+	// Monotonic replaces the time that the node has run, which limits how fast old data is removed.
+	Monotonic func() time.Duration
 	// HighestLevel overrides the highest cluster level that the node supports; 0 means
 	// fsm.HighestLevel. Tests set it to imitate another build.
 	HighestLevel fsm.Level

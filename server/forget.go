@@ -6,14 +6,19 @@ import (
 	"time"
 )
 
-// forgetInterval is how often a node removes old events and callers from its memory.
-const forgetInterval = time.Second
+const (
+	// forgetInterval is how often a node removes old events and callers from its memory.
+	forgetInterval = time.Second
+	// ageDelayMax is how long consumers have to catch up after a start or an outage. A shorter retention
+	// replaces it.
+	ageDelayMax = time.Hour
+)
 
-// expireEvents removes the events from memory that are too old at the time now. They are kept for as
-// long as the history keeps them, or for its default period if it is off.
-func (n *Node) expireEvents(now time.Time) {
-	n.hub.Expire(now.Add(-cmp.Or(n.config.History, historyDefault)))
-}
+// eventRetention returns how long events stay in memory: as long as the history keeps them, or for its
+// default period if it is off.
+func (n *Node) eventRetention() time.Duration { return cmp.Or(n.config.History, historyDefault) }
+
+func (n *Node) expireEvents() { n.hub.Expire(n.cluster.AgeTime().Add(-n.eventRetention())) }
 
 // forget removes old events and callers from memory until ctx ends. Newer ones would replace them only
 // on a busy node, and they may contain names that have since been deleted.
@@ -21,7 +26,7 @@ func (n *Node) forget(ctx context.Context) {
 	for checks := time.Tick(forgetInterval); ; {
 		select {
 		case <-checks:
-			n.expireEvents(n.cluster.Now())
+			n.expireEvents()
 			n.traffic.Expire()
 		case <-ctx.Done():
 			return

@@ -3,6 +3,7 @@ package compaction
 import (
 	"context"
 	"errors"
+	"math"
 	"math/rand/v2"
 	"sort"
 	"time"
@@ -14,11 +15,12 @@ import (
 
 // The log and the snapshots contain names that users have since deleted, so they are also limited by
 // age. All ages are in log time, which the leader advances even if nobody writes. A node's own clock
-// therefore deletes nothing. docs/internals/data-directory.md adds up the periods.
+// therefore deletes nothing, and AgeTime delays the effect of an outage. docs/internals/data-directory.md
+// adds up the periods.
 const (
 	// logAgeMax is how long the log keeps an entry for followers that lag.
 	logAgeMax = 24 * time.Hour
-	// ageCheckInterval is the log time between two calls of limitAge.
+	// ageCheckInterval is the log time between two searches for old data.
 	ageCheckInterval = time.Hour
 	// A snapshot is due when the entry after the newest one has an age between these two. The age is
 	// random, so that the nodes do not all write their snapshots at the same time.
@@ -27,49 +29,63 @@ const (
 	segmentAgeMax = 3 * time.Hour
 )
 
-// checkAge calls limitAge if it is due.
+// A dueSnapshot is a snapshot that age has asked for. The zero value means that there is none.
+type dueSnapshot struct {
+	covers  uint64 // a snapshot that covers this entry is new enough
+	applied uint64 // the last entry when the snapshot became due
+}
+
+// checkAge replaces what is too old. A step that fails does not keep the others from running.
 func (c *Compactor) checkAge(ctx context.Context) {
-	nowMs := c.Raft.Machine.TimeMs()
-	if nowMs-c.ageCheckedMs < ageCheckInterval.Milliseconds() {
-		return
+	var err error
+	if nowMs := min(c.Raft.Machine.TimeMs(), c.AgeTime().UnixMilli()); nowMs-c.ageCheckedMs < ageCheckInterval.Milliseconds() {
+		err = c.takeDueSnapshot(ctx)
+	} else {
+		now, snapshotAge := time.UnixMilli(nowMs), snapshotAgeMin+rand.N(snapshotAgeMax-snapshotAgeMin)
+		c.ageCheckedMs = nowMs
+		c.ageSnapshot = dueSnapshot{covers: c.lastEntryBefore(now.Add(-snapshotAge)), applied: c.Raft.Machine.AppliedIndex()}
+		err = errors.Join(
+			c.Storage.EndSegment(c.lastEntryBefore(now.Add(-segmentAgeMax))),
+			c.takeDueSnapshot(ctx),
+			c.deleteUpTo(c.lastEntryBefore(now.Add(-logAgeMax))),
+			c.Storage.EraseRemains(ctx, now.Add(-logAgeMax)),
+		)
 	}
-	c.ageCheckedMs = nowMs
-	if err := c.limitAge(ctx, time.UnixMilli(nowMs)); err != nil && ctx.Err() == nil {
+	if err != nil && ctx.Err() == nil {
 		c.Logger.Warn("cannot remove old data, so deleted names stay on this node's disk for longer; trying again within a few hours; if this repeats, check the disk and its free space", "error", err)
 	}
 }
 
-// limitAge replaces what is too old at the log time now. A step that fails does not keep the others
-// from running.
-func (c *Compactor) limitAge(ctx context.Context, now time.Time) error {
-	snapshotAge := snapshotAgeMin + rand.N(snapshotAgeMax-snapshotAgeMin)
-	return errors.Join(
-		c.Storage.EndSegment(c.lastEntryBefore(now.Add(-segmentAgeMax))),
-		c.snapshotUpTo(ctx, c.lastEntryBefore(now.Add(-snapshotAge))),
-		c.deleteUpTo(c.lastEntryBefore(now.Add(-logAgeMax))),
-		c.Storage.EraseRemains(ctx, now.Add(-logAgeMax)),
-	)
-}
-
-// snapshotUpTo takes a snapshot, unless the newest one covers index. The store then removes the
-// snapshot before the previous one.
-func (c *Compactor) snapshotUpTo(ctx context.Context, index uint64) error {
-	if covered, _ := c.Raft.SnapshotEnd(); covered >= index {
+// takeDueSnapshot takes the snapshot that is due, once the archive has caught up. A follower that
+// received it earlier would lack entries that the archive needs, and could become the leader. The store
+// then removes the snapshot before the previous one.
+func (c *Compactor) takeDueSnapshot(ctx context.Context) error {
+	due := c.ageSnapshot
+	if due.covers == 0 || c.Archived() < due.applied {
 		return nil
 	}
+	c.ageSnapshot = dueSnapshot{}
+	covered, _ := c.Raft.SnapshotEnd()
+	if covered >= due.covers {
+		return nil
+	}
+	trailing := c.trailingMax(c.currentBacklog(c.Raft.Machine.AppliedIndex()))
+	if covered == 0 { // the whole log is the fallback for the only snapshot
+		trailing = math.MaxUint64
+	}
 	c.Logger.Info("taking a routine snapshot, because the last one is old; no action is needed", "node", c.Raft.ID)
-	pending := c.currentBacklog(c.Raft.Machine.AppliedIndex())
-	return truncateLog(ctx, c.Raft, c.trailingMax(pending), c.TrailingLogs)
+	return truncateLog(ctx, c.Raft, trailing, c.TrailingLogs)
 }
 
 // deleteUpTo deletes the log up to index, except for the entries that the archive lacks, and those
-// that the node needs if it has to start from its older snapshot.
+// that the node needs if its newest snapshot is corrupt: the entries after the older snapshot, or all of
+// them if there is none.
 func (c *Compactor) deleteUpTo(index uint64) error {
 	if index == 0 {
 		return nil
 	}
 	snapshots, err := c.Snapshots().List()
-	if err != nil || len(snapshots) == 0 {
+	if err != nil || len(snapshots) < 2 {
 		return err
 	}
 	// The last entry of the snapshot and of the archive stay, because the next entry is matched with them.

@@ -41,11 +41,13 @@ type Compactor struct {
 	// Archived returns the newest revision in the archive: 0 if it is unknown, and math.MaxUint64 without
 	// an archive.
 	Archived func() uint64
+	AgeTime  func() time.Time // see logtime.AgeClock
 
 	// snapshotMissing is set when Raft wants to send its snapshot, and the store does not list it.
 	snapshotMissing atomic.Bool
 	replayBytes     uint64 // size of the log after the snapshot, as of the last check
-	ageCheckedMs    int64  // log time of the last call of limitAge
+	ageCheckedMs    int64  // the time that checkAge last used
+	ageSnapshot     dueSnapshot
 }
 
 // BoundLogSize takes a snapshot whenever the log has grown by LogBytesMax, and then keeps

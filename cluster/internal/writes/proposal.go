@@ -19,6 +19,8 @@ type proposal struct {
 	deadline time.Time         // zero: none
 	// opensTerm marks commands that are proposed before the leader is ready.
 	opensTerm bool
+	// stampMaxMs is how far the command may advance log time, or 0 for no limit.
+	stampMaxMs int64
 	// verdict is the rate limiter's decision, or nil if the mutation is not subject to a limit.
 	verdict *limits.Verdict
 	// claim has the entries that the mutation replaces in a full prefix or a full state.

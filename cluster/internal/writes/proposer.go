@@ -67,6 +67,7 @@ type Proposer struct {
 	batches   chan proposedBatch // in flight, in the order of the log
 	completed chan proposedBatch // sent by Answer, received by Run
 	keys      inFlightKeys       // only Run uses it
+	stampedMs int64              // the time of the last command; only Run uses it
 	fence     fence
 	pauses    atomic.Int32 // see Pause
 	room      room
@@ -334,6 +335,9 @@ func (q *Proposer) admit(p *proposal, at *moment) *counter.Error {
 		}
 	}
 	stampMs := at.stampMs
+	if p.stampMaxMs != 0 {
+		stampMs = min(stampMs, max(p.stampMaxMs, q.stampedMs)) // a write may have overtaken the command
+	}
 	if err := q.checkRoom(p, at); err != nil {
 		// The refusal counts as a call, or a user could keep the leader busy with refusals. It is not
 		// in the log, so the next leader does not know of it.
@@ -358,6 +362,7 @@ func (q *Proposer) admit(p *proposal, at *moment) *counter.Error {
 		q.Limits.ReturnMutation(p.mutation, p.verdict)
 		return counter.Errorf(counter.InvalidRequest, "the command cannot be stamped: %v", err)
 	}
+	q.stampedMs = stampMs
 	return nil
 }
 

@@ -49,10 +49,12 @@ func (q *Proposer) ProposeCommand(ctx context.Context, command *fsm.Command, ope
 }
 
 // ProposeCopies is like ProposeCommand for several copies of a command. It returns the error of the first.
-func (q *Proposer) ProposeCopies(ctx context.Context, command *fsm.Command, count int) *counter.Error {
+// The commands advance log time no further than stampMaxMs, unless that is 0.
+func (q *Proposer) ProposeCopies(ctx context.Context, command *fsm.Command, count int, stampMaxMs int64) *counter.Error {
 	copies := make([]proposal, count)
 	for i := range copies {
 		copies[i].command = command.Append(nil) // each gets its own timestamp
+		copies[i].stampMaxMs = stampMaxMs
 	}
 	q.await(ctx, q.start(ctx, copies))
 	_, err := q.outcome(&copies[0])

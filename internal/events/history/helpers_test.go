@@ -26,8 +26,8 @@ type node struct {
 	link    *link // delays the answers of this node, unless nil
 }
 
-func (n *node) ID() string     { return n.config.ClusterID }
-func (n *node) Now() time.Time { return time.UnixMilli(startMs) }
+func (n *node) ID() string         { return n.config.ClusterID }
+func (n *node) AgeTime() time.Time { return time.UnixMilli(startMs) }
 
 func (n *node) OtherMembers() ([]string, bool) {
 	if n.other == nil {

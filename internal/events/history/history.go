@@ -46,7 +46,7 @@ type Config struct {
 // Cluster is the Raft node of a history; see cluster.Node.
 type Cluster interface {
 	ID() string
-	Now() time.Time
+	AgeTime() time.Time
 	OtherMembers() (ids []string, known bool)
 	AskHistory(ctx context.Context, id string, request []byte) ([]byte, error)
 }
@@ -259,4 +259,4 @@ func (h *History) oldest() gap {
 func (h *History) expired(m mark) bool { return int64(m[timeMs]) < h.cutoffMs() }
 
 // cutoffMs returns the log time before which events have expired.
-func (h *History) cutoffMs() int64 { return h.cluster.Now().Add(-h.config.Retention).UnixMilli() }
+func (h *History) cutoffMs() int64 { return h.cluster.AgeTime().Add(-h.config.Retention).UnixMilli() }

@@ -34,6 +34,7 @@ type aging struct {
 	*clustertest.Cluster
 	t     *testing.T
 	ahead atomic.Int64      // of virtual time, in nanoseconds
+	ran   atomic.Int64      // the part of ahead in which the monotonic clocks have run too
 	dirs  map[string]string // real data directories by node; empty for disks in memory
 	likes int64
 }
@@ -44,6 +45,8 @@ func runAging(t *testing.T, nodes int, store storage.LogStore, scenario func(t *
 	options := clustertest.Options{Nodes: nodes, MonotonicLogs: true, Configure: func(c *server.Config) {
 		c.ScaleWithState, c.AppendEntriesMax, c.CommitTimeout = true, 16, 200*time.Millisecond
 		c.Clock = func() time.Time { return time.Now().Add(time.Duration(a.ahead.Load())) }
+		started := time.Now()
+		c.Monotonic = func() time.Duration { return time.Since(started) + time.Duration(a.ran.Load()) }
 		if store != "" {
 			a.dirs[c.NodeID] = nextDirectory(t, root, a.dirs[c.NodeID])
 			c.DataDir, c.LogStore, c.OpenStorage = a.dirs[c.NodeID], store, storage.Open
@@ -89,9 +92,29 @@ func (a *aging) must(err error) {
 // pass moves all clocks an hour at a time, and gives the nodes the time to notice each step.
 func (a *aging) pass(hours int) {
 	for range hours {
-		a.ahead.Add(int64(time.Hour))
-		time.Sleep(2 * time.Second)
+		a.run(time.Hour)
 	}
+}
+
+// run moves the wall clocks and the monotonic clocks, as if the nodes had run for that long.
+func (a *aging) run(d time.Duration) {
+	a.ahead.Add(int64(d))
+	time.Sleep(time.Second) // the nodes read their wall clocks once per second
+	a.ran.Add(int64(d))
+	time.Sleep(1500 * time.Millisecond)
+}
+
+// switchOff cuts the power of all nodes for some time.
+func (a *aging) switchOff(d time.Duration) {
+	for _, n := range a.Nodes() {
+		a.cutPower(n)
+	}
+	a.ahead.Add(int64(d))
+	for _, n := range a.Nodes() {
+		n.Start()
+	}
+	a.WaitAgree()
+	time.Sleep(2 * time.Second)
 }
 
 func (a *aging) like() {
@@ -206,13 +229,7 @@ func (a *aging) wantGone() {
 			a.t.Errorf("%s has the name in %v", n.ID, found)
 		}
 	}
-	for _, n := range a.Nodes() {
-		a.cutPower(n)
-	}
-	for _, n := range a.Nodes() {
-		n.Start()
-	}
-	a.WaitAgree()
+	a.switchOff(0)
 	wantCount(a.t, a.Cluster, a.likes, a.likes)
 	for _, n := range a.Nodes() {
 		if found := a.search(n); found != nil {
@@ -323,7 +340,7 @@ func TestOldNodeStartsFromItsOlderSnapshot(t *testing.T) {
 		a.like()
 		a.pass(12)
 		a.like()
-		a.ahead.Add(int64(100 * time.Hour))
+		a.run(100 * time.Hour)
 		a.pass(2)
 		n.Crash()
 		if first, _, _ := n.Disk().Extent(); first <= 1 || !n.Disk().CorruptSnapshot() {
@@ -333,6 +350,101 @@ func TestOldNodeStartsFromItsOlderSnapshot(t *testing.T) {
 		a.WaitLeader()
 		wantCount(t, a.Cluster, a.likes, a.likes)
 	})
+}
+
+// If the only snapshot is corrupt, a recovery needs the whole log.
+func TestLogStaysUntilThereIsASecondSnapshot(t *testing.T) {
+	for _, scales := range []bool{true, false} {
+		runAging(t, 1, "", func(t *testing.T, a *aging) {
+			n := a.Node("n1")
+			n.Configure(func(c *server.Config) { c.ScaleWithState, c.TrailingLogs = scales, 16 })
+			n.Restart()
+			for range 50 {
+				a.like()
+			}
+			a.switchOff(48 * time.Hour)
+			a.pass(3)
+			n.Crash()
+			if !n.Disk().CorruptSnapshot() {
+				t.Fatal("the test shows nothing: the node has taken no snapshot")
+			}
+			n.Recover()
+			n.Start()
+			a.WaitLeader()
+			wantCount(t, a.Cluster, a.likes, a.likes)
+		})
+	}
+}
+
+// The consumer has had no chance to read its last event, whatever kept the cluster from serving it.
+func TestConsumerHasAnHourAfterAnOutage(t *testing.T) {
+	const weekend = 60 * time.Hour
+	for name, outage := range map[string]func(*aging){
+		"no power":       func(a *aging) { a.switchOff(weekend) },
+		"no power twice": func(a *aging) { a.switchOff(weekend); a.run(time.Minute); a.switchOff(time.Minute) },
+		"clean stop": func(a *aging) {
+			for _, n := range a.Nodes() {
+				n.Restart()
+			}
+			a.switchOff(weekend)
+		},
+		"suspended": func(a *aging) { a.ahead.Add(int64(weekend)); time.Sleep(3 * time.Second) },
+		"no quorum": func(a *aging) {
+			a.Node("n2").Crash()
+			a.Node("n3").Crash()
+			time.Sleep(10 * time.Second)
+			a.run(weekend)
+			a.Node("n2").Start()
+			a.Node("n3").Start()
+			a.WaitAgree()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runAging(t, 3, "", func(t *testing.T, a *aging) {
+				a.WaitAgree()
+				a.pass(2)
+				consumed := a.WaitLeader().Increase("usage:acme", "calls", 1).Revision
+				a.WaitLeader().Increase("usage:acme", "calls", 41)
+				a.WaitAgree()
+				want := func(when, text string) {
+					for _, n := range a.Nodes() {
+						r := n.Do(http.MethodGet, fmt.Sprintf("/v1/watch?prefix=usage:&wait=0s&cursor=%d", consumed), "")
+						if !bytes.Contains(r.Body, []byte(text)) {
+							t.Errorf("%s after the outage, %s answers %v, want %s", when, n.ID, r, text)
+						}
+					}
+				}
+				outage(a)
+				a.run(59 * time.Minute)
+				want("59 minutes", `"delta":41`)
+				a.pass(2)
+				want("three hours", "position_too_old")
+			})
+		})
+	}
+}
+
+// The clock is wrong either before the idle command is due, or while it is.
+func TestBriefClockJumpLeavesAnIdleServerAlone(t *testing.T) {
+	for _, idle := range []time.Duration{0, 3*time.Hour - 3*time.Second} {
+		runAging(t, 1, "", func(t *testing.T, a *aging) {
+			n := a.Node("n1")
+			a.like()
+			time.Sleep(200 * time.Millisecond)
+			_, before, _ := n.Disk().Extent()
+			a.run(idle)
+			a.ahead.Add(int64(8 * time.Hour))
+			time.Sleep(3 * time.Second)
+			a.ahead.Add(int64(-8 * time.Hour))
+			time.Sleep(3 * time.Second)
+			if _, last, _ := n.Disk().Extent(); (last > before) != (idle > 0) {
+				t.Errorf("after %v without a write, the log has grown by %d entries", idle, last-before)
+			}
+			ms := time.Now().Add(idle).UnixMilli()
+			uuid := fmt.Sprintf("%08x-%04x-7000-8000-000000000001", ms>>16, ms&0xffff)
+			a.do(uuid, http.MethodPost, "/v1/groups/a/counters/n/increase", "", http.StatusOK)
+		})
+	}
 }
 
 // A command evicts only 256 results, so an idle leader must propose as many as the table needs.
