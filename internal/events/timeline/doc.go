@@ -23,6 +23,7 @@
 // for the next sweep. So no request waits for more than two, however many arrive. Every fourth read is
 // for the request that is closest to its end, so that a short range does not wait for a long one.
 //
-// While the node applies writes, the goroutine pauses between reads, and uses a quarter of one CPU, or
-// half if a request is in danger of timing out. If it panics, only its requests fail.
+// While the node applies writes, the goroutine pauses between blocks, and requests pause before they
+// build their responses. Together they use a quarter of one CPU, or half if a request is in danger of
+// timing out. If the goroutine panics, only its requests fail.
 package timeline

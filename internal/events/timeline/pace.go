@@ -1,6 +1,10 @@
 package timeline
 
-import "time"
+import (
+	"context"
+	"sync"
+	"time"
+)
 
 const (
 	// pauseFactor makes a pause three times as long as the work before it.
@@ -10,38 +14,57 @@ const (
 	hurryAfter = 20 * time.Second
 	// pauseMin is the shortest pause, because timers are not exact below it. Shorter ones are added up.
 	pauseMin = time.Millisecond
-	// pauseMax limits the pause after a read that has mostly waited for the disk or for another node.
-	pauseMax = 5 * time.Millisecond
-	// quietAfter is the time without a write from which a scan no longer pauses.
+	// workMax is far more CPU time than one block or one response takes. Work that took longer has waited
+	// for a disk or for another node, and its pause would only prolong that stall.
+	workMax = time.Second
+	// quietAfter is the time without a write from which timelines no longer pause.
 	quietAfter = 100 * time.Millisecond
 )
 
-// A pace makes a scan yield to writes. Package cpushare does not serve here: it sees only this node's
-// own requests, but a follower's scan would delay the writes of the leader, and its bursts of work take
-// as long as a write.
+// A pace makes timelines yield to writes. The scan and the building of responses share it. Package
+// cpushare does not serve here: it sees only this node's own requests, but a follower's scan would delay
+// the writes of the leader, and its bursts of work take as long as a write.
 type pace struct {
 	published func() uint64
 
+	mu       sync.Mutex
 	revision uint64    // the newest that was seen
 	changed  time.Time // when it was first seen
-	owed     time.Duration
+	pauseEnd time.Time
 }
 
-// after pauses after some work, if the node is applying writes. waited is the age of the oldest request.
-func (p *pace) after(work, waited time.Duration) {
-	if revision := p.published(); revision != p.revision {
-		p.revision, p.changed = revision, time.Now()
+// charge records work that has just ended. It causes a pause if the node is applying writes. waited is the
+// age of the oldest request that the work was for.
+func (p *pace) charge(work, waited time.Duration) {
+	revision, now := p.published(), time.Now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if revision != p.revision {
+		p.revision, p.changed = revision, now
 	}
-	if time.Since(p.changed) >= quietAfter {
+	if now.Sub(p.changed) >= quietAfter {
 		return
 	}
+	work = min(work, workMax)
 	pause := pauseFactor * work
 	if waited >= hurryAfter {
 		pause = work
 	}
-	if p.owed = min(p.owed+pause, pauseMax); p.owed >= pauseMin {
-		began := time.Now()
-		time.Sleep(p.owed)
-		p.owed = max(p.owed-time.Since(began), -pauseMin) // a late timer shortens the next pause
+	if earliest := now.Add(-work - pauseMin); p.pauseEnd.Before(earliest) { // a late timer shortens the next pause
+		p.pauseEnd = earliest
+	}
+	p.pauseEnd = p.pauseEnd.Add(work + pause)
+}
+
+// pause waits until the work so far is paid for, or until ctx ends.
+func (p *pace) pause(ctx context.Context) {
+	p.mu.Lock()
+	remaining := time.Until(p.pauseEnd)
+	p.mu.Unlock()
+	if remaining >= pauseMin {
+		select {
+		case <-time.After(remaining):
+		case <-ctx.Done():
+		}
 	}
 }

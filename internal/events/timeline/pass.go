@@ -21,6 +21,7 @@ const (
 // A pass moves jobs through the history, and lets them share its reads.
 type pass struct {
 	history History
+	yield   func() // pauses for the work since its last call
 	jobs    []*job // oldest first
 	byGroup map[string][]*job
 	reads   int
@@ -63,6 +64,7 @@ func (p *pass) advance() {
 	at := packed.Block{Revision: from}
 	var corrupt error
 	err := p.history.Scan(from, func(b packed.Block) {
+		p.yield() // with many jobs for one group, a whole read is too long a burst
 		corrupt = cmp.Or(corrupt, p.feed(from, b))
 		at = b
 	})

@@ -28,6 +28,7 @@ type History interface {
 // A Scanner computes the timelines of one node. It is safe for concurrent use.
 type Scanner struct {
 	history History
+	pace    pace
 	places  chan struct{} // has an element for each request
 	using   chan struct{} // has an element while a finished timeline is in memory
 
@@ -48,7 +49,7 @@ type job struct {
 
 // NewScanner returns a scanner. It needs no closing.
 func NewScanner(history History) *Scanner {
-	return &Scanner{history: history, places: make(chan struct{}, RequestsMax), using: make(chan struct{}, 1)}
+	return &Scanner{history: history, pace: pace{published: history.Published}, places: make(chan struct{}, RequestsMax), using: make(chan struct{}, 1)}
 }
 
 // Timeline computes a timeline, and passes it to use, which must not wait for anything. The history must
@@ -60,6 +61,7 @@ func (s *Scanner) Timeline(ctx context.Context, r Request, use func(*counter.Tim
 	default:
 		return retryLater("this node is already computing %d timelines; try another node, or this one later", RequestsMax)
 	}
+	began := time.Now()
 	j := &job{Request: r, ctx: ctx, last: cmp.Or(r.Current.ModRevision, r.Current.Revision), done: make(chan error, 1)}
 	var err error
 	if j.position, err = s.history.Seek(time.UnixMilli(r.SinceMs)); err == nil && j.position < j.last {
@@ -71,22 +73,27 @@ func (s *Scanner) Timeline(ctx context.Context, r Request, use func(*counter.Tim
 	case err != nil:
 		return err
 	}
-	return s.finish(j, use)
+	return s.finish(j, began, use)
 }
 
 // finish lets one request at a time build and use its timeline. The requests of a sweep end together,
 // and a timeline can take ten megabytes, so they would otherwise take all CPUs and gigabytes of memory.
-func (s *Scanner) finish(j *job, use func(*counter.Timeline)) error {
+func (s *Scanner) finish(j *job, asked time.Time, use func(*counter.Timeline)) error {
 	select {
 	case s.using <- struct{}{}:
 		defer func() { <-s.using }()
+		s.pace.pause(j.ctx)
 	case <-j.ctx.Done():
+	}
+	if j.ctx.Err() != nil {
 		return retryLater("this node is busy with other timelines; try another node, or this one later")
 	}
+	began := time.Now()
 	t, err := j.finish()
 	if err == nil {
 		use(&t)
 	}
+	s.pace.charge(time.Since(began), time.Since(asked))
 	return err
 }
 
@@ -113,11 +120,17 @@ func (s *Scanner) await(j *job) error {
 // run is the goroutine.
 func (s *Scanner) run() {
 	p := pass{history: s.history}
-	pace := pace{published: s.history.Published}
+	began := time.Now()
+	p.yield = func() {
+		s.pace.charge(time.Since(began), p.longestWait())
+		if len(p.jobs) > 0 {
+			s.pace.pause(context.Background())
+		}
+		began = time.Now()
+	}
 	for s.admit(&p) {
-		began := time.Now()
 		advance(&p)
-		pace.after(time.Since(began), p.longestWait())
+		p.yield()
 	}
 }
 

@@ -37,7 +37,7 @@ func (*history) CompleteSince() int64                 { return 501_000 }
 
 func (h *history) Published() uint64 {
 	if h.writes {
-		return blocks + uint64(h.reads.Load())
+		return uint64(time.Now().UnixNano())
 	}
 	return 0
 }
@@ -148,7 +148,8 @@ func TestLaterRequestsStarveNone(t *testing.T) {
 func TestAScanHurriesForAnOldRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, began := pace{published: func() uint64 { return uint64(time.Now().UnixNano()) }}, time.Now()
-		if p.after(time.Millisecond, hurryAfter); time.Since(began) != time.Millisecond {
+		p.charge(time.Second, hurryAfter)
+		if p.pause(t.Context()); time.Since(began) != time.Second-pauseMin {
 			t.Errorf("the pause has taken %v", time.Since(began))
 		}
 	})
@@ -175,9 +176,42 @@ func TestAScanYieldsOnlyToWrites(t *testing.T) {
 			if took := time.Since(began); took < want*99/100 || took > want {
 				t.Errorf("with writes %t, the scan has taken %v, want %v", writes, took, want)
 			}
-			time.Sleep(pauseMax) // the goroutine ends
 		})
 	}
+}
+
+func TestTimelinesUseAQuarterOfTheTime(t *testing.T) {
+	const requests, reads = 20, 100
+	costs := []time.Duration{0, 100 * time.Microsecond, 7 * time.Millisecond, 30 * time.Millisecond}
+	for _, slowdown := range costs {
+		for _, response := range costs {
+			synctest.Test(t, func(t *testing.T) {
+				h := &history{writes: true, slowdown: slowdown}
+				s, began := NewScanner(h), time.Now()
+				var all sync.WaitGroup
+				for range requests {
+					r := Request{SinceMs: 1000, UntilMs: blocks * 1000, StepMs: 60_000, Current: counter.Reading{Group: ids()[0], Revision: reads}}
+					all.Go(func() { must(t, s.Timeline(t.Context(), r, func(*counter.Timeline) { time.Sleep(response) })) })
+				}
+				all.Wait()
+				work := time.Duration(h.reads.Load())*(readTime+slowdown) + (requests-1)*response // no request waits for the last pause
+				if share := float64(work) / float64(time.Since(began)-response); share < 0.24 || share > 0.26 {
+					t.Errorf("with reads of %v and responses of %v, timelines use %.0f%% of the time", readTime+slowdown, response, 100*share)
+				}
+			})
+		}
+	}
+}
+
+func TestAStallOfTheDiskCausesOnlyAShortPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const stall = 10 * time.Second
+		began := time.Now()
+		must(t, ask(t.Context(), NewScanner(&history{writes: true, slowdown: stall}), 0, blocks))
+		if took := time.Since(began); took > stall+readTime+pauseFactor*workMax {
+			t.Errorf("one read has taken %v", took)
+		}
+	})
 }
 
 func TestAGapFailsOnlyTheRequestsThatNeedIt(t *testing.T) {
