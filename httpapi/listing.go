@@ -27,7 +27,7 @@ func (c *call) listGroups() *counter.Error {
 		return err
 	}
 	c.out = appendGroups(c.out, &page, c.query.quoted)
-	return c.replyJSON()
+	return c.replyPage()
 }
 
 // pageBefore decodes the cursor and returns where the previous page ended, or "" for the first

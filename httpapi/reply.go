@@ -9,14 +9,16 @@ import (
 	"tally/httpapi/internal/encode"
 	"tally/httpapi/internal/original"
 	"tally/internal/access/identity"
+	"tally/internal/access/service"
 )
 
 func (c *call) replyJSON() *counter.Error { return c.reply(http.StatusOK, encode.JSONType) }
 
-// replyPage is like replyJSON for a reply that can be large. Such a reply counts towards the caller's
-// budget until it is written.
+// replyPage is like replyJSON for a reply that can be large. Such a reply counts towards the budgets
+// of the node and of the caller until it is written. It can be refused, so it must not report a write.
 func (c *call) replyPage() *counter.Error {
-	if size := int64(len(c.out)); size > encode.BufferBytesMax {
+	if len(c.out) > encode.BufferBytesMax {
+		size := service.ReplyCost(c.out)
 		if err := c.handler.service.Replies.Take(&c.caller, size); err != nil {
 			c.out = nil // frees the page, because the client may not read the error either
 			return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/http"
 	"net/http/httptest"
 	"runtime"
 	"slices"
@@ -219,7 +220,9 @@ type unread struct {
 }
 
 func (u unread) Write([]byte) (int, error) {
-	u.waiting.Add(1)
+	if u.Code == http.StatusOK {
+		u.waiting.Add(1)
+	}
 	<-u.gone
 	return 0, io.ErrClosedPipe
 }
@@ -251,6 +254,7 @@ func TestUnreadEventsAreBounded(t *testing.T) {
 			if got := waiting.Load(); got == 0 || got > 32 {
 				t.Errorf("%s: %d replies are in memory", accept, got)
 			}
+			a.get(target, identity.UserHeader, "ann").problem(counter.Overloaded)
 			served := func(user string) {
 				if got := a.get(target, identity.UserHeader, user); len(got.body) < 1<<20 {
 					t.Errorf("%s: %s got %d bytes", accept, user, len(got.body))
@@ -426,6 +430,46 @@ func TestUnreadHoldsAreBounded(t *testing.T) {
 		disconnect()
 		synctest.Wait()
 		a.get(target, identity.UserHeader, "ann").ok()
+	})
+}
+
+// A service has no budget of its own. Exports are backups, which are sent piece by piece.
+func TestUnreadResponsesOfServicesAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newAPIWithHistory(t, func(config *httpapi.Config) { config.Backend = longHolds{config.Backend} })
+		a.backend.backup = strings.Repeat("state", 100_000)
+		for i := range 600 {
+			a.do("POST", fmt.Sprintf("/v1/groups/g/counters/%d/increase", i%3), "").ok()
+			a.do("POST", fmt.Sprintf("/v1/groups/%0100d/counters/n/increase", i), "").ok()
+		}
+		a.handler.(*httpapi.Handler).TakeReplies("ann", 32<<20)
+		a.handler.(*httpapi.Handler).TakeReplies("bob", 32<<20)
+		const timeline = "/v1/groups/g/timeline?since=24h"
+		size := int64(len(a.get(timeline).body))
+		ctx, disconnect := context.WithCancel(t.Context())
+		defer disconnect()
+		var waiting atomic.Int64
+		const reserve = 16 << 20 // is all that the users have left
+		for _, target := range slices.Concat(slices.Repeat([]string{timeline}, int(reserve/size)+2), slices.Repeat([]string{"/v1/groups?limit=600"}, 10)) {
+			go a.handler.ServeHTTP(unread{httptest.NewRecorder(), &waiting, ctx.Done()}, httptest.NewRequest("GET", target, nil))
+			synctest.Wait()
+			if target == timeline && waiting.Load()*size > reserve {
+				t.Fatalf("%d timelines of %d bytes are in memory", waiting.Load(), size)
+			}
+		}
+		large := []string{timeline, "/v1/groups?limit=1000", "/v1/groups/a/holds?limit=1000"}
+		for _, target := range large {
+			a.get(target).problem(counter.Overloaded)
+		}
+		a.get("/v1/groups/g/counters").ok()
+		if got := a.get("/v1/backup"); got.body != a.backend.backup {
+			t.Errorf("the backup has status %d and %d bytes", got.status, len(got.body))
+		}
+		disconnect()
+		synctest.Wait()
+		for _, target := range large {
+			a.get(target).ok()
+		}
 	})
 }
 

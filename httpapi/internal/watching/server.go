@@ -20,6 +20,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tally/counter"
 	"tally/httpapi/internal/decode"
 	"tally/httpapi/internal/encode"
 	"tally/internal/access/identity"
@@ -83,16 +84,14 @@ func (s *Server) putBuffer(buffer *[]byte) {
 	}
 }
 
-var errUnread = errors.New("the user has too many unread replies")
-
 // deliver calls write, which waits until the client has read the data. Meanwhile large data counts
-// towards the caller's budget. After an error the watch must end, and the client resumes from its
-// last position.
+// towards the budgets of the node and of the caller. After an error the watch must end, and the client
+// resumes from its last position.
 func (s *Server) deliver(caller *service.Caller, data []byte, write func([]byte) error) error {
 	if len(data) > encode.BufferBytesMax {
-		share := min(int64(len(data)), service.UserRepliesBytesMax) // a single reply always fits
-		if s.Service.Replies.Take(caller, share) != nil {
-			return errUnread
+		share := service.ReplyCost(data)
+		if refusal := s.Service.Replies.Take(caller, share); refusal != nil {
+			return refusal
 		}
 		defer s.Service.Replies.Release(caller, share)
 	}
@@ -101,7 +100,7 @@ func (s *Server) deliver(caller *service.Caller, data []byte, write func([]byte)
 
 // countDropped counts a client that does not read, if that is the reason of a write's error.
 func (s *Server) countDropped(err error) {
-	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, errUnread) {
+	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, counter.Overloaded) {
 		s.dropped.Inc()
 	}
 }
