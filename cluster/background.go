@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"tally/cluster/internal/logtime"
@@ -95,12 +96,12 @@ func (n *Node) startWorker(work func()) (wake func()) {
 	}
 }
 
-// saveRecords saves the identities and the progress of the members.
+// saveRecords saves the identities and the progress of the members, and AgeTime.
 func (n *Node) saveRecords() {
 	if err := n.identity.Follow(); err != nil {
 		n.logger.Warn("cannot save the members' identities in the data directory; trying again; if this repeats, check the disk", "error", err)
 	}
-	if err := n.data.SaveRecords(olddata.RecordsInterval); err != nil {
+	if err := errors.Join(n.data.SaveRecords(olddata.RecordsInterval), n.saveAgeTime(ageSaveStep)); err != nil {
 		n.config.Fatal(err)
 	}
 }

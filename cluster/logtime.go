@@ -6,21 +6,27 @@ import "time"
 // outage or a step of the clocks; see logtime.AgeClock.
 func (n *Node) AgeTime() time.Time { return n.age.Now() }
 
-// ageTimeKey has AgeTime at the last clean stop, in Unix milliseconds. A start applies the log again, and
-// would otherwise serve events that had already expired.
+// ageTimeKey has a recent AgeTime, in Unix milliseconds. A start applies the log again, and would otherwise
+// serve events that had expired long before.
 var ageTimeKey = []byte("AgeTime")
 
-// savedAgeTime ignores errors, because without the time, data only stays for longer.
-func (n *Node) savedAgeTime() time.Time {
+// ageSaveStep is how far AgeTime advances before a running node saves it again.
+const ageSaveStep = 10 * time.Minute
+
+// loadAgeTime ignores errors, because without the time, data only stays for longer.
+func (n *Node) loadAgeTime() time.Time {
 	ms, _ := n.config.Storage.Stable.GetUint64(ageTimeKey)
+	n.ageSavedMs.Store(int64(ms))
 	return time.UnixMilli(int64(ms))
 }
 
-func (n *Node) saveAgeTime() error {
+// saveAgeTime saves AgeTime if it has moved by more than step.
+func (n *Node) saveAgeTime(step time.Duration) error {
 	aged := n.AgeTime()
-	if aged.Equal(n.age.Start) {
+	if aged.Sub(time.UnixMilli(n.ageSavedMs.Load())).Abs() <= step {
 		return nil
 	}
+	n.ageSavedMs.Store(aged.UnixMilli())
 	return n.config.Storage.Stable.SetUint64(ageTimeKey, uint64(aged.UnixMilli()))
 }
 

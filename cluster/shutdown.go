@@ -109,7 +109,7 @@ func (n *Node) stop(ctx context.Context) error {
 		// the records, so that the next start notices if the newest changes are missing. Use a
 		// separate goroutine, because on a disk failure Config.Fatal may exit the goroutine that
 		// calls it.
-		n.raft.Tasks.Start(func() { saveErr = errors.Join(n.identity.Follow(), n.data.SaveRecords(0), n.saveAgeTime()) })
+		n.raft.Tasks.Start(func() { saveErr = errors.Join(n.identity.Follow(), n.data.SaveRecords(0), n.saveAgeTime(0)) })
 		n.raft.Tasks.Close()
 	}()
 	if raftnode.Sleep(ended, raftStopTimeout+raftStopTimeoutClosed) {

@@ -384,9 +384,13 @@ func TestConsumerHasAnHourAfterAnOutage(t *testing.T) {
 		"no power twice": func(a *aging) { a.switchOff(weekend); a.run(time.Minute); a.switchOff(time.Minute) },
 		"clean stop": func(a *aging) {
 			for _, n := range a.Nodes() {
-				n.Restart()
+				n.Stop()
 			}
-			a.switchOff(weekend)
+			a.ahead.Add(int64(weekend))
+			for _, n := range a.Nodes() {
+				n.Start()
+			}
+			a.WaitAgree()
 		},
 		"suspended": func(a *aging) { a.ahead.Add(int64(weekend)); time.Sleep(3 * time.Second) },
 		"no quorum": func(a *aging) {
