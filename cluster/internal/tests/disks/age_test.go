@@ -384,7 +384,7 @@ func TestConsumerHasAnHourAfterAnOutage(t *testing.T) {
 		"no power twice": func(a *aging) { a.switchOff(weekend); a.run(time.Minute); a.switchOff(time.Minute) },
 		"clean stop": func(a *aging) {
 			for _, n := range a.Nodes() {
-				n.Stop()
+				a.must(n.Close())
 			}
 			a.ahead.Add(int64(weekend))
 			for _, n := range a.Nodes() {
