@@ -56,6 +56,21 @@ func ParseTime(text string, local *time.Location) (time.Time, error) {
 	return time.Time{}, ErrNoTime
 }
 
+// ParseDate reads a date such as 2026-01-31, and returns the first moment of that day in local.
+// time.ParseInLocation cannot do that, because daylight saving time can skip or repeat midnight.
+func ParseDate(text string, local *time.Location) (time.Time, error) {
+	midnight, err := time.Parse(time.DateOnly, text)
+	if err != nil {
+		return time.Time{}, ErrNoTime
+	}
+	// No zone is a whole day ahead of UTC, and clocks change only at whole minutes.
+	for at := midnight.Add(-24 * time.Hour).In(local); ; at = at.Add(time.Minute) {
+		if _, offset := at.Zone(); at.Unix()+int64(offset) >= midnight.Unix() {
+			return at, nil
+		}
+	}
+}
+
 // inZone returns the time at which the clocks of a zone showed what clock shows in UTC.
 func inZone(clock time.Time, offset, name string, local *time.Location) (time.Time, error) {
 	const layout = "2006-01-02T15:04:05.999999999"

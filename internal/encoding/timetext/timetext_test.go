@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	_ "time/tzdata" // the machine may have no zones
 
 	"tally/internal/encoding/timetext"
 )
@@ -40,6 +41,32 @@ func TestParseTime(t *testing.T) {
 	} {
 		if got, err := timetext.ParseTime(text, local); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, %v; want %q", text, got, err, want)
+		}
+	}
+}
+
+func TestParseDate(t *testing.T) {
+	for _, c := range []struct{ zone, date, want string }{
+		{"Asia/Kathmandu", "2026-09-06", "2026-09-05T18:15:00Z"},
+		{"Pacific/Kiritimati", "2026-09-06", "2026-09-05T10:00:00Z"},
+		{"America/Santiago", "2026-09-06", "2026-09-06T04:00:00Z"}, // midnight is skipped
+		{"Asia/Beirut", "2026-03-29", "2026-03-28T22:00:00Z"},      // the same, east of UTC
+		{"America/Santiago", "2026-04-05", "2026-04-05T04:00:00Z"}, // the hour before midnight is repeated
+		{"America/Havana", "2026-11-01", "2026-11-01T04:00:00Z"},   // midnight is repeated
+		{"Asia/Amman", "2021-10-29", "2021-10-28T21:00:00Z"},       // the same, east of UTC
+		{"Pacific/Apia", "2011-12-30", "2011-12-30T10:00:00Z"},     // the whole day is skipped
+	} {
+		zone, err := time.LoadLocation(c.zone)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := timetext.ParseDate(c.date, zone); err != nil || got.UTC().Format(time.RFC3339) != c.want {
+			t.Errorf("%s in %s: got %v, %v; want %s", c.date, c.zone, got.UTC(), err, c.want)
+		}
+	}
+	for _, text := range []string{"", "2026-02-30", "2026-09-06T00:00"} {
+		if got, err := timetext.ParseDate(text, time.UTC); err == nil {
+			t.Errorf("%q: got %v", text, got)
 		}
 	}
 }
