@@ -52,6 +52,9 @@ func timelineQuery(q counter.TimelineQuery) (url.Values, *counter.Error) {
 	if q.Changes != 0 {
 		query.Set("changes", strconv.Itoa(q.Changes))
 	}
+	for _, kind := range q.Types {
+		query.Add("type", kind.String())
+	}
 	return query, nil
 }
 
@@ -65,6 +68,7 @@ func decodeTimeline(body []byte, group string) (counter.Timeline, error) {
 		Counters    map[string]counterTimeline `json:"counters"`
 		ChangeCount int64                      `json:"changeCount"`
 		Changes     []event                    `json:"changes"`
+		NamesHidden bool                       `json:"namesHidden"`
 	}
 	if err := json.Unmarshal(body, &content); err != nil {
 		return counter.Timeline{}, err
@@ -74,7 +78,7 @@ func decodeTimeline(body []byte, group string) (counter.Timeline, error) {
 	}
 	t := counter.Timeline{
 		Group: group, Revision: content.Revision, Since: content.Since, Until: content.Until, Step: time.Duration(content.StepMs) * time.Millisecond,
-		Counters: map[string]counter.CounterTimeline{}, ChangeCount: content.ChangeCount,
+		Counters: map[string]counter.CounterTimeline{}, ChangeCount: content.ChangeCount, NamesHidden: content.NamesHidden,
 	}
 	for key, c := range content.Counters {
 		one := counter.CounterTimeline{Start: c.Start, Peak: c.Peak}

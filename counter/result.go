@@ -121,18 +121,31 @@ type Event struct {
 	Revision uint64
 	Kind     Kind
 	Expired  bool // the counter was deleted because it expired; only for Delete
-	Group    string
-	Key      string
-	Value    int64 // the new value; 0 for Delete
-	Delta    int64 // how much of the operand was applied; 0 for Set and Delete
-	User     string
-	TimeMs   int64  // log time of the mutation, Unix milliseconds
-	Hold     string // the hold that made this change, or whose change was undone; "" for none
+	// HasPrevious and HasContribution say whether Previous and Contribution are known. Both are false
+	// for a change that was applied below cluster level 10.
+	HasPrevious, HasContribution bool
+
+	Group  string
+	Key    string
+	Value  int64 // the new value; 0 for Delete
+	Delta  int64 // how much of the operand was applied; 0 for Set and Delete
+	User   string
+	TimeMs int64  // log time of the mutation, Unix milliseconds
+	Hold   string // the hold that made this change, or whose change was undone; "" for none
 	// Contributor is the user whose contribution made this change or was undone, "" for none.
 	Contributor string
+	// Previous is the value that a Set or a Delete has replaced, or 0 if the counter did not exist.
+	Previous int64
+	// Contribution is the new value of Contributor's contribution, or 0 if the contribution has ended.
+	Contribution int64
 	// Amount is the change that a confirmed hold has made, negative for a decrease; only for Confirm.
 	Amount int64
 	// ID is the ID that the mutation has recorded; only for Once, which has no Key. In its revision,
 	// such an event precedes the changes that the operations have made.
 	ID string
+}
+
+// Anonymize removes what the event says about users, for a caller that may not see contributors.
+func (e *Event) Anonymize() {
+	e.User, e.Contributor, e.Contribution, e.HasContribution = "", "", 0, false
 }

@@ -34,6 +34,18 @@ type TimelineQuery struct {
 	Keys []string
 	// Changes is how many of the range's newest changes to return.
 	Changes int
+	// Types limits Timeline.Changes and Timeline.ChangeCount to some of Set, Increase, Decrease and
+	// Delete. Nil means all four. It does not affect the points.
+	Types []Kind
+}
+
+// ParseChangeType returns the kind for a word that can be in TimelineQuery.Types.
+func ParseChangeType(word string) (Kind, *Error) {
+	switch kind, _ := ParseKind(word); kind {
+	case Set, Increase, Decrease, Delete:
+		return kind, nil
+	}
+	return 0, Errorf(InvalidRequest, "the type of a change must be set, increase, decrease or delete")
 }
 
 // Timeline is the past of a group's counters, as a consumer of the change feed would compute it.
@@ -48,17 +60,25 @@ type Timeline struct {
 	// ChangeCount is the number of changes in the range, and Changes has the newest of them, newest first.
 	ChangeCount int64
 	Changes     []Event
+	// NamesHidden is true if Changes lacks users and contributors, because the caller may not see them.
+	NamesHidden bool
 }
 
 // CounterTimeline is the past of one counter. While a counter does not exist, its value is 0.
 type CounterTimeline struct {
 	// Start is the value at Timeline.Since. It is nil if the first change after that is a set or a
-	// delete, because their events lack the old value. Points then begins with the step of that change.
+	// delete from below cluster level 10, whose event lacks the previous value. Points then begins with the
+	// step of that change.
 	Start *int64
-	// Peak is the greatest High of the points, or 0 if there are none.
+	// Peak is the greatest High of the points, or 0 if there are none. If Start is nil, the counter may
+	// have been higher before the first point.
 	Peak   int64
 	Points []Point
 }
+
+// HasPeak reports whether Peak says anything about the counter. It does not if the start is unknown and
+// no point is above 0, as after the delete of a counter that may have had any value.
+func (c CounterTimeline) HasPeak() bool { return c.Start != nil || c.Peak > 0 }
 
 // Point is one counter in one step.
 type Point struct {

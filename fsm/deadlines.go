@@ -141,12 +141,14 @@ func (s *state) expireGroup(name groups.Name, events *[]counter.Event) uint64 {
 		return 0
 	}
 	s.scratch.cells.Unpack(old)
+	for _, cell := range s.scratch.cells.List() {
+		if cell.Expired(s.timeMs) {
+			s.emit(events, counter.Event{Kind: counter.Delete, Group: name.ID, Key: cell.Key, Previous: cell.Value, Expired: true})
+		}
+	}
 	expired := s.scratch.cells.Expire(s.timeMs)
 	s.store(name, old)
 	s.noteLapsed(name.ID, expired)
 	s.dropShares(name.ID, expired)
-	for _, key := range expired {
-		s.emit(events, counter.Event{Kind: counter.Delete, Group: name.ID, Key: key, Expired: true})
-	}
 	return uint64(len(expired))
 }

@@ -158,10 +158,17 @@ func (s *state) store(name groups.Name, old groups.Group) {
 	s.put(name, old, s.groups.Pack(name, old, &s.scratch.cells, s.appliedIndex))
 }
 
-// emit gives an event the current revision and time, and appends it unless events is nil.
+// emit gives an event the current revision and time, and appends it unless events is nil. It
+// removes the fields that the active level lacks.
 func (s *state) emit(events *[]counter.Event, event counter.Event) {
 	if events != nil {
 		event.Revision, event.TimeMs = s.appliedIndex, s.timeMs
+		if s.level >= previousLevel {
+			event.HasPrevious = event.Kind == counter.Set || event.Kind == counter.Delete
+			event.HasContribution = event.Contributor != ""
+		} else {
+			event.Previous, event.Contribution = 0, 0
+		}
 		*events = append(*events, event)
 	}
 }

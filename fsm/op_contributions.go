@@ -81,7 +81,7 @@ func (s step) contributeTo(o *counter.Operation, given counter.Counter) (changed
 			after.revision, after.tiebreak = s.appliedIndex, uint16(o.Tiebreak)
 		}
 		if changed = applied != 0 || !exists; changed {
-			s.emit(s.events, counter.Event{Kind: kind, Group: o.Group, Key: given.Key, Value: one.Value, Delta: applied, User: s.user, Contributor: o.Contributor})
+			s.emit(s.events, counter.Event{Kind: kind, Group: o.Group, Key: given.Key, Value: one.Value, Delta: applied, User: s.user, Contributor: o.Contributor, Contribution: after.amount})
 		}
 	}
 	if arithmetic.SetsExpiry(&o.Expiry, before.deadlineMs) {

@@ -29,7 +29,9 @@ func (s step) changeCounters(o *counter.Operation, outcome *counter.Outcome) (ch
 		if o.Whole {
 			given.Key = s.changeOthers(o, given.Key)
 		}
+		var previous int64
 		if o.Kind == counter.Set {
+			previous = cells.ValueAt(cells.Find(given.Key))
 			old, refusal := s.keptBySet(o, given)
 			if refusal != nil {
 				refusal.counter = i
@@ -58,7 +60,7 @@ func (s step) changeCounters(o *counter.Operation, outcome *counter.Outcome) (ch
 		if o.Kind == counter.Set {
 			applied = 0
 		}
-		s.emit(s.events, counter.Event{Kind: o.Kind, Group: o.Group, Key: given.Key, Value: one.Value, Delta: applied, User: s.user})
+		s.emit(s.events, counter.Event{Kind: o.Kind, Group: o.Group, Key: given.Key, Value: one.Value, Previous: previous, Delta: applied, User: s.user})
 	}
 	return changed, nil
 }
@@ -95,6 +97,7 @@ func (s step) changeOthers(o *counter.Operation, key string) string {
 		}
 		event := counter.Event{Kind: counter.Delete, Group: o.Group, Key: c.At(at).Key, User: s.user}
 		if o.Kind == counter.Set {
+			event.Previous = c.At(at).Value
 			c.Remove(at)
 			s.dropShares(o.Group, []string{event.Key})
 		} else {
@@ -197,14 +200,17 @@ func distance(kind counter.Kind, from, to int64) int64 {
 func (s step) deleteCounters(o *counter.Operation, outcome *counter.Outcome) (changed bool, _ *refusal) {
 	c := &s.scratch.cells
 	deleted := []string{}
+	var previous [counter.GroupCountersMax]int64 // the values of the deleted counters
 	if o.All {
-		for _, cell := range c.List() {
+		for i, cell := range c.List() {
+			previous[i] = cell.Value
 			deleted = append(deleted, cell.Key)
 		}
 		c.Count, outcome.DeletedCount = 0, len(deleted)
 	} else {
 		for _, key := range o.Keys {
 			if at, found := c.Find(key); found {
+				previous[len(deleted)] = c.At(at).Value
 				c.Remove(at)
 				deleted = append(deleted, key)
 			}
@@ -214,8 +220,8 @@ func (s step) deleteCounters(o *counter.Operation, outcome *counter.Outcome) (ch
 		}
 		outcome.Deleted = deleted
 	}
-	for _, key := range deleted {
-		s.emit(s.events, counter.Event{Kind: o.Kind, Group: o.Group, Key: key, User: s.user})
+	for i, key := range deleted {
+		s.emit(s.events, counter.Event{Kind: o.Kind, Group: o.Group, Key: key, Previous: previous[i], User: s.user})
 	}
 	s.dropShares(o.Group, deleted)
 	return len(deleted) > 0, nil

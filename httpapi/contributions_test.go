@@ -24,7 +24,7 @@ func TestContributions(t *testing.T) {
 			a.do("POST", gifts+"/ann/increase?int64=string", "", "Idempotency-Key", "k").like(ann + `"value":"1","counter":"9007199254740994","contributors":2}`)
 		}
 		a.get(fmt.Sprint("/v1/groups/g/watch?after=", start)).like(`{"group":"g","revision":_,"cursor":_,"events":[` +
-			`{"revision":_,"type":"increase","group":"g","key":"gifts","value":9007199254740994,"delta":1,"contributor":"ann","timeMs":_}]}`)
+			`{"revision":_,"type":"increase","group":"g","key":"gifts","value":9007199254740994,"delta":1,"contributor":"ann","contribution":1,"timeMs":_}]}`)
 		a.do("DELETE", gifts+"/b%2Fob", "").like(`{"group":"g","key":"gifts","user":"b/ob","revision":_,"value":0,"counter":1,"contributors":1}`)
 
 		a.do("PUT", gifts+"/ann", `{"value":9,"max":4}`).problem(counter.OutOfBounds)

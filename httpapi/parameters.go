@@ -63,7 +63,7 @@ func (q *parameters) decode(raw string, taken []string) *counter.Error {
 		if !slices.Contains(taken, name) {
 			return counter.Errorf(counter.InvalidRequest, "unknown query parameter %s; %s", hint.Shorten(name), hint.Suggest(name, taken)).WithParam(hint.Printable(name))
 		}
-		if name != "key" && name != "group" && slices.Contains(seen, name) {
+		if name != "key" && name != "group" && name != "type" && slices.Contains(seen, name) {
 			return counter.Errorf(counter.InvalidRequest, "the query parameter %q is given twice; give it once", name).WithParam(name)
 		}
 		seen = append(seen, name)
@@ -126,6 +126,8 @@ func (q *parameters) set(name, value string, taken []string) *counter.Error {
 		return q.timeline.setStep(value)
 	case "changes":
 		return q.timeline.setChanges(value)
+	case "type":
+		return q.timeline.addType(value)
 	case "lastEventId":
 		q.watch.LastEventID = value
 		return nil

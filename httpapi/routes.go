@@ -95,7 +95,7 @@ func routes() []route {
 		{name: "increaseCounter", method: POST, path: one + "/increase", action: identity.WriteCounters, class: mutates, body: optionalBody, query: q("int64"), handle: changeGroup(counter.Increase)},
 		{name: "decreaseCounter", method: POST, path: one + "/decrease", action: identity.WriteCounters, class: mutates, body: optionalBody, query: q("int64"), handle: changeGroup(counter.Decrease)},
 
-		{name: "readTimeline", method: GET, path: group + "/timeline", action: identity.ReadTimelines, class: reads, query: q("since", "until", "step", "key", "changes", "int64"), handle: (*call).readTimeline},
+		{name: "readTimeline", method: GET, path: group + "/timeline", action: identity.ReadTimelines, class: reads, query: q("since", "until", "step", "key", "changes", "type", "int64"), handle: (*call).readTimeline},
 
 		{name: "listHolds", method: GET, path: group + "/holds", action: identity.ReadCounters, class: reads, query: q("limit", "cursor", "int64"), handle: (*call).listHolds},
 		{name: "readHold", method: GET, path: group + "/holds/:id", action: identity.ReadCounters, class: reads, query: q("int64"), handle: (*call).readHold},

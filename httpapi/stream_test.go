@@ -140,7 +140,7 @@ func TestStream(t *testing.T) {
 			}
 		}
 		const (
-			first  = `{"revision":101,"type":"set","group":"g","key":"a","value":1,"timeMs":1760000000101},{"revision":101,"type":"set","group":"g","key":"b","value":2,"timeMs":1760000000101}`
+			first  = `{"revision":101,"type":"set","group":"g","key":"a","value":1,"previous":0,"timeMs":1760000000101},{"revision":101,"type":"set","group":"g","key":"b","value":2,"previous":0,"timeMs":1760000000101}`
 			second = `{"revision":102,"type":"increase","group":"g","key":"a","value":2,"delta":1,"timeMs":1760000000102}`
 			third  = `{"revision":104,"type":"increase","group":"g","key":"a","value":3,"delta":1,"timeMs":1760000000104}`
 		)

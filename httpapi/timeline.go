@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -17,8 +18,9 @@ import (
 type timelineQuery struct {
 	since   *timeline.Bound // nil if there is none
 	until   timeline.Bound
-	step    time.Duration // 0 if there is none
-	changes int           // 0 if there is none
+	step    time.Duration  // 0 if there is none
+	changes int            // 0 if there is none
+	types   []counter.Kind // nil if there is none; without duplicates
 }
 
 func (c *call) readTimeline() *counter.Error {
@@ -27,7 +29,7 @@ func (c *call) readTimeline() *counter.Error {
 		return counter.Errorf(counter.InvalidRequest, "since is missing; send a time such as since=2026-01-31T12:00:00Z, or a duration such as since=1h").WithParam("since")
 	}
 	err := c.handler.service.Timeline(c.r.Context(), &c.caller, service.TimelineRequest{
-		Group: c.group, Keys: c.query.keys, Since: *q.since, Until: q.until, Step: q.step, Changes: q.changes,
+		Group: c.group, Keys: c.query.keys, Since: *q.since, Until: q.until, Step: q.step, Changes: q.changes, Types: q.types,
 	}, c.appendTimeline)
 	if err != nil {
 		return err
@@ -39,6 +41,9 @@ func (c *call) appendTimeline(t *counter.Timeline) {
 	c.out = encode.AppendTimelineFields(append(c.out, '{'), t, c.query.quoted)
 	if c.query.timeline.changes > 0 {
 		c.out = append(watching.AppendEvents(append(c.out, `,"changes":[`...), t.Changes, c.query.quoted), ']')
+	}
+	if t.NamesHidden {
+		c.out = append(c.out, `,"namesHidden":true`...)
 	}
 	c.out = append(c.out, "}\n"...)
 }
@@ -79,4 +84,12 @@ func (q *timelineQuery) setChanges(text string) *counter.Error {
 		return counter.Errorf(counter.InvalidRequest, "%s is not a number from 1 to %d", hint.Shorten(text), counter.TimelineChangesMax)
 	}
 	return nil
+}
+
+func (q *timelineQuery) addType(text string) *counter.Error {
+	kind, err := counter.ParseChangeType(text)
+	if err == nil && !slices.Contains(q.types, kind) {
+		q.types = append(q.types, kind)
+	}
+	return err
 }

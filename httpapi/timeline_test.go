@@ -25,7 +25,7 @@ func (likeOfBob) Seek(time.Time) (uint64, error) { return 0, nil }
 
 func (likeOfBob) Read(uint64, string) ([]counter.Event, uint64, error) {
 	at := time.Now().Add(-time.Minute).UnixMilli()
-	return []counter.Event{{Revision: 1, TimeMs: at, Kind: counter.Increase, Group: "g", Key: "likes", Value: 1, Delta: 1, User: "bob", Contributor: "bob"}}, math.MaxUint64, nil
+	return []counter.Event{{Revision: 1, TimeMs: at, Kind: counter.Increase, Group: "g", Key: "likes", Value: 1, Delta: 1, User: "bob", Contributor: "bob", HasContribution: true, Contribution: 1}}, math.MaxUint64, nil
 }
 
 // newAPIWithHistory is like newAPI, with the history likeOfBob.
@@ -56,15 +56,29 @@ func TestTimeline(t *testing.T) {
 		}
 		const head = `{"group":"live","revision":_,"since":"2000-01-01T00:01:00.000Z",`
 		a.do("GET", path+"&until=2000-01-01T00:01:25Z&changes=3", "").like(head + `"until":"2000-01-01T00:01:25.000Z","stepMs":10000,"counters":{` +
-			`"open":{"start":null,"peak":1,"points":[` + point(20, 1, 1, 0, 0) + `]},` +
+			`"open":{"start":0,"peak":1,"points":[` + point(0, 0, 0, 0, 0) + "," + point(10, 0, 0, 0, 0) + "," + point(20, 1, 1, 0, 0) + `]},` +
 			`"quiet":{"start":7,"peak":7,"points":[` + point(0, 7, 7, 0, 0) + "," + point(10, 7, 7, 0, 0) + "," + point(20, 7, 7, 0, 0) + `]},` +
 			`"viewers":{"start":30,"peak":41,"points":[` + point(0, 38, 41, 111, 103) + "," + point(10, 38, 38, 0, 0) + "," + point(20, 0, 38, 0, 0) + `]}},` +
-			`"changeCount":5,"changes":[{"revision":_,"type":"delete","group":"live","key":"viewers","user":"ann","timeMs":_},` +
-			`{"revision":_,"type":"set","group":"live","key":"open","value":1,"user":"ann","timeMs":_},` +
+			`"changeCount":5,"changes":[{"revision":_,"type":"delete","group":"live","key":"viewers","previous":38,"user":"ann","timeMs":_},` +
+			`{"revision":_,"type":"set","group":"live","key":"open","value":1,"previous":0,"user":"ann","timeMs":_},` +
 			`{"revision":_,"type":"decrease","group":"live","key":"viewers","value":38,"delta":103,"user":"ann","timeMs":_}]}`)
 		a.do("GET", path+"&until=2000-01-01T00:01:05Z&key=open&key=quiet&key=never&int64=string", "").like(head + `"until":"2000-01-01T00:01:05.000Z","stepMs":10000,"counters":{` +
-			`"open":{"start":null,"peak":null,"points":[]},` +
+			`"open":{"start":"0","peak":"0","points":[{"time":"2000-01-01T00:01:00.000Z","value":"0","high":"0","added":"0","removed":"0"}]},` +
 			`"quiet":{"start":"7","peak":"7","points":[{"time":"2000-01-01T00:01:00.000Z","value":"7","high":"7","added":"0","removed":"0"}]}},"changeCount":0}`)
+	})
+}
+
+// TestTimelineBelowLevel10 replaces counters at level 9, where events have no previous value.
+func TestTimelineBelowLevel10(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Configure: func(c *server.Config) { c.HighestLevel = 9 }}, func(t *testing.T, c *clustertest.Cluster) {
+		n := c.WaitLeader()
+		n.Do("PUT", "/v1/groups/g/counters", `{"counters":{"deleted":12099,"lowered":1000}}`)
+		time.Sleep(time.Minute)
+		n.Do("POST", "/v1/batch", `{"operations":[{"op":"delete","group":"g","keys":["deleted"]},{"op":"set","group":"g","counters":{"lowered":3}}]}`)
+		got := string(n.Do("GET", "/v1/groups/g/timeline?since=30s&changes=2", "").Body)
+		if !strings.Contains(got, `"deleted":{"start":null,"peak":null,"points":[{`) || !strings.Contains(got, `"lowered":{"start":null,"peak":3,`) || strings.Contains(got, "previous") {
+			t.Errorf("got %s", got)
+		}
 	})
 }
 
@@ -73,7 +87,8 @@ func TestTimelineNamesUsersOnlyWithThePermission(t *testing.T) {
 	a.backend.give("g", map[string]int64{"likes": 1})
 	for names, may := range map[int][]identity.Verb{0: {identity.Read, identity.Watch}, 2: {identity.Read, identity.Watch, identity.Contributors}} {
 		got := a.do("GET", "/v1/groups/g/timeline?since=1h&changes=1", "", "Authorization", restricted(t, nil, may))
-		if !strings.Contains(got.body, `"type":"increase"`) || strings.Count(got.body, "bob") != names {
+		if !strings.Contains(got.body, `"type":"increase"`) || strings.Count(got.body, "bob") != names ||
+			strings.Contains(got.body, `"contribution":1`) != (names > 0) || strings.Contains(got.body, `"namesHidden":true`) != (names == 0) {
 			t.Errorf("with the permissions %v, got %s", may, got.body)
 		}
 	}
@@ -95,6 +110,7 @@ func TestTimelineRefusesBadParameters(t *testing.T) {
 		"since=1h&step=0s":           "whole seconds",
 		"since=1h&step=1500ms":       "whole seconds",
 		"since=1501m":                "1501 steps, and at most 1500 are allowed; choose a shorter range, or a step of at least 1m1s",
+		"since=1h&type=confirm":      "must be set, increase, decrease or delete",
 		"since=1h&changes=0":         "from 1 to 1000",
 		"since=1h&changes=1001":      "from 1 to 1000",
 	} {

@@ -7,6 +7,7 @@ import (
 	"math/big"
 	"math/rand/v2"
 	"net/url"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -27,6 +28,7 @@ type (
 		Value, Delta, TimeMs    int64
 		User, Hold, Contributor string
 		Expired                 bool
+		Previous, Contribution  *int64
 	}
 	timelinePoint struct {
 		Time           time.Time
@@ -83,9 +85,50 @@ func TestTimelinesAgreeWithTheFeed(t *testing.T) {
 					c.WaitAgree()
 					compareTimelines(t, c, random, began)
 				}
-				wantAllSorts(t, readFeed(t, c.WaitLeader()))
+				feed := readFeed(t, c.WaitLeader())
+				wantAllSorts(t, feed)
+				compareWithEarlierEvents(t, feed)
 			})
 		})
+	}
+}
+
+// compareWithEarlierEvents checks that each previous value and each contribution follows from the events
+// before it, and that no other event has these fields.
+func compareWithEarlierEvents(t *testing.T, feed []feedEvent) {
+	type state struct {
+		value         int64
+		contributions map[string]int64
+	}
+	counters := map[[2]string]state{}
+	for _, e := range feed {
+		name := [2]string{e.Group, e.Key}
+		c, exists := counters[name]
+		if !exists {
+			c.contributions = map[string]int64{}
+		}
+		var previous, contribution *int64
+		switch {
+		case e.Type == "set" || e.Type == "delete":
+			previous = new(c.value)
+		case e.Contributor != "" && (e.Value == math.MaxInt64 || e.Value == math.MinInt64) && e.Contribution != nil:
+			// A withdrawal stops at the limits of an int64, so its delta may be only a part of the contribution.
+			contribution = e.Contribution
+		case e.Contributor != "":
+			contribution = new(c.contributions[e.Contributor] + e.Value - c.value)
+		}
+		if !reflect.DeepEqual(e.Previous, previous) || !reflect.DeepEqual(e.Contribution, contribution) {
+			text, _ := json.Marshal(e)
+			t.Fatalf("the event after the state %v is %s", c, text)
+		}
+		if contribution != nil {
+			c.contributions[e.Contributor] = *contribution
+		}
+		c.value = e.Value
+		counters[name] = c
+		if e.Type == "delete" {
+			delete(counters, name)
+		}
 	}
 }
 
@@ -165,6 +208,9 @@ func compareTimelines(t *testing.T, c *clustertest.Cluster, random *rand.Rand, b
 		if random.IntN(2) == 0 {
 			query.Set("until", until.Format(time.RFC3339Nano))
 		}
+		if random.IntN(3) == 0 {
+			query["type"] = []string{"set", "delete", "increase", "decrease", "set"}[random.IntN(4):][:2]
+		}
 		if random.IntN(5) == 0 {
 			query.Set("since", (time.Since(began) + time.Minute).String())
 		}
@@ -219,7 +265,8 @@ func timelineOfFeed(feed []feedEvent, got timelineReply, query url.Values) timel
 			continue
 		}
 		byKey[e.Key] = append(byKey[e.Key], e)
-		if e.TimeMs >= want.Since.UnixMilli() && e.TimeMs < want.Until.UnixMilli() {
+		isListed := !query.Has("type") || slices.Contains(query["type"], e.Type)
+		if isListed && e.TimeMs >= want.Since.UnixMilli() && e.TimeMs < want.Until.UnixMilli() {
 			want.Changes = append(want.Changes, e)
 		}
 	}
@@ -241,17 +288,10 @@ func lineOfFeed(events []feedEvent, since, until time.Time, step time.Duration) 
 	for len(events) > 0 && events[0].TimeMs < since.UnixMilli() {
 		value, events = events[0].Value, events[1:]
 	}
-	line := timelineLine{Points: []timelinePoint{}}
-	known := len(events) == 0 || events[0].Type == "increase" || events[0].Type == "decrease"
-	if known {
-		line.Start = new(value)
-	}
+	line := timelineLine{Start: new(value), Points: []timelinePoint{}}
 	for at := since; at.Before(until); at = at.Add(step) {
 		p := timelinePoint{Time: at, Added: new(big.Int), Removed: new(big.Int)}
-		var seen []int64
-		if known {
-			seen = append(seen, value)
-		}
+		seen := []int64{value}
 		for ; len(events) > 0 && events[0].TimeMs < min(at.Add(step).UnixMilli(), until.UnixMilli()); events = events[1:] {
 			e := events[0]
 			if e.Type == "increase" || e.Type == "decrease" {
@@ -262,15 +302,13 @@ func lineOfFeed(events []feedEvent, since, until time.Time, step time.Duration) 
 					p.Removed.Sub(p.Removed, change)
 				}
 			}
-			if value, known = e.Value, true; len(events) == 1 || events[1].Revision != e.Revision {
+			if value = e.Value; len(events) == 1 || events[1].Revision != e.Revision {
 				seen = append(seen, value)
 			}
 		}
-		if known {
-			p.Value, p.High = value, slices.Max(seen)
-			if line.Points = append(line.Points, p); line.Peak == nil || p.High > *line.Peak {
-				line.Peak = new(p.High)
-			}
+		p.Value, p.High = value, slices.Max(seen)
+		if line.Points = append(line.Points, p); line.Peak == nil || p.High > *line.Peak {
+			line.Peak = new(p.High)
 		}
 	}
 	return line

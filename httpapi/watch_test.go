@@ -26,11 +26,11 @@ func TestWatchReplies(t *testing.T) {
 	a.do("POST", "/v1/groups/g/counters/a/increase", `{"value":0}`).ok()
 	a.do("DELETE", "/v1/groups/g/counters?key=b&key=none", "").ok()
 	const (
-		set1   = `{"revision":101,"type":"set","group":"g","key":"a","value":5,"user":"ann\"a","timeMs":1760000000101}`
-		set2   = `{"revision":101,"type":"set","group":"g","key":"b","value":9223372036854775807,"user":"ann\"a","timeMs":1760000000101}`
+		set1   = `{"revision":101,"type":"set","group":"g","key":"a","value":5,"previous":0,"user":"ann\"a","timeMs":1760000000101}`
+		set2   = `{"revision":101,"type":"set","group":"g","key":"b","value":9223372036854775807,"previous":0,"user":"ann\"a","timeMs":1760000000101}`
 		minus  = `{"revision":102,"type":"decrease","group":"g","key":"a","value":8,"delta":-3,"timeMs":1760000000102}`
 		plus   = `{"revision":103,"type":"increase","group":"g","key":"a","value":8,"delta":0,"timeMs":1760000000103}`
-		remove = `{"revision":104,"type":"delete","group":"g","key":"b","timeMs":1760000000104}`
+		remove = `{"revision":104,"type":"delete","group":"g","key":"b","previous":9223372036854775807,"timeMs":1760000000104}`
 	)
 	head := func(revision int) string {
 		return fmt.Sprintf(`{"group":"g","revision":%d,"cursor":"%[1]d","events":[`, revision)
@@ -50,7 +50,8 @@ func TestWatchReplies(t *testing.T) {
 		"?key=b":                      head(104) + `{"type":"reset","group":"g","revision":104,"counters":{}}]}` + "\n",
 		"?int64=string":               head(104) + `{"type":"reset","group":"g","revision":104,"counters":{"a":"8"}}]}` + "\n",
 		"?after=101&int64=string&wait=0": head(104) + `{"revision":102,"type":"decrease","group":"g","key":"a","value":"8","delta":"-3","timeMs":1760000000102},` +
-			`{"revision":103,"type":"increase","group":"g","key":"a","value":"8","delta":"0","timeMs":1760000000103},` + remove + "]}\n",
+			`{"revision":103,"type":"increase","group":"g","key":"a","value":"8","delta":"0","timeMs":1760000000103},` +
+			`{"revision":104,"type":"delete","group":"g","key":"b","previous":"9223372036854775807","timeMs":1760000000104}]}` + "\n",
 	} {
 		got := a.get("/v1/groups/g/watch" + query)
 		got.is(200, want)

@@ -32,7 +32,8 @@ On a terminal, each counter has a row with its peak, and a chart of its highest 
 have each step: its time, the counter, the value at its end, its highest value, and the sums of its
 increases and decreases.
 
-A ? means that a value is unknown, because the next change was a set or a delete. Choose an earlier --since.
+A ? means that a value is unknown, because the next change was a set or a delete from before cluster level 10.
+The peak is then only a lower bound, such as >=150. Choose an earlier --since.
 
 Reading a long history takes time, so the command waits for up to a minute unless you set --timeout.`,
 		Example: `  tally timeline live:1
@@ -40,7 +41,10 @@ Reading a long history takes time, so the command waits for up to a minute unles
   tally timeline live:1 --since 2026-01-31T20:00:00Z --until 2026-01-31T22:00:00Z --csv > report.csv
 
   # Who changed the stock about an hour ago?
-  tally timeline shop stock --since 70m --until 50m --changes 20`,
+  tally timeline shop stock --since 70m --until 50m --changes 20
+
+  # Who has set or deleted it today, and what was it before?
+  tally timeline shop stock --since 24h --changes 20 --type set,delete`,
 		Args:              arguments(1, -1, "GROUP [KEY...]"),
 		ValidArgsFunction: p.completeGroups,
 	}
@@ -48,11 +52,22 @@ Reading a long history takes time, so the command waits for up to a minute unles
 	until := c.Flags().String("until", "", "end at this `time`, or this long ago (default: now)")
 	step := c.Flags().String("step", "1m", "`duration` of a step, in whole seconds")
 	changes := c.Flags().Int("changes", 0, "also show this `number` of the newest changes, with who made them; not with --csv or -o plain")
+	types := c.Flags().StringSlice("type", nil, "show and count only changes of these `types`: set, increase, decrease, delete")
 	asCSV := c.Flags().Bool("csv", false, "write the steps as CSV")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		q, err := parseTimelineQuery(*since, *until, *step, time.Now())
 		if err := errors.Join(err, exclusive(c, "csv", "output")); err != nil {
 			return err
+		}
+		for _, word := range *types {
+			kind, refusal := counter.ParseChangeType(word)
+			if refusal != nil {
+				return usagef("--type %q: %s", word, refusal.Detail)
+			}
+			q.Types = append(q.Types, kind)
+		}
+		if q.Types != nil && *changes == 0 {
+			return usagef("--type selects the changes to list; add --changes, as in --changes 20")
 		}
 		if q.Keys, q.Changes = args[1:], *changes; q.Changes != 0 && p.settings.Output == "" {
 			p.settings.Output = formTable // also in a pipe, because the plain format has no changes
@@ -75,6 +90,9 @@ Reading a long history takes time, so the command waits for up to a minute unles
 			}
 			if len(t.Counters) == 0 {
 				fmt.Fprintln(p.Stderr, "The group has no such counter now, and none has changed in this time.")
+			}
+			if t.NamesHidden {
+				fmt.Fprintln(p.Stderr, "The names of users are hidden, because the token lacks the permission contributors.")
 			}
 			if !*asCSV {
 				return p.print(timelineDocument(&t))
@@ -109,7 +127,7 @@ func parseMoment(flag, text string, now time.Time) (time.Time, error) {
 	if ago, err := timetext.ParseDuration(text); err == nil && ago > 0 {
 		return now.Add(-ago), nil
 	}
-	if day, err := time.ParseInLocation(time.DateOnly, text, now.Location()); err == nil {
+	if day, err := timetext.ParseDate(text, now.Location()); err == nil {
 		return day, nil
 	}
 	at, err := timetext.ParseTime(text, now.Location())
@@ -162,7 +180,9 @@ func timelineRow(t *counter.Timeline, key string) []string {
 	c := t.Counters[key]
 	start, peak, end := "?", "?", "?"
 	if c.Start != nil {
-		start = strconv.FormatInt(*c.Start, 10)
+		start, peak = strconv.FormatInt(*c.Start, 10), strconv.FormatInt(c.Peak, 10)
+	} else if c.HasPeak() {
+		peak = ">=" + strconv.FormatInt(c.Peak, 10)
 	}
 	var added, removed big.Int
 	var highs []int64
@@ -173,7 +193,7 @@ func timelineRow(t *counter.Timeline, key string) []string {
 		}
 		added.Add(&added, p.Added)
 		removed.Add(&removed, p.Removed)
-		highs, peak, end = append(highs, p.High), strconv.FormatInt(c.Peak, 10), strconv.FormatInt(p.Value, 10)
+		highs, end = append(highs, p.High), strconv.FormatInt(p.Value, 10)
 	}
 	return []string{key, start, peak, end, added.String(), removed.String(), view.Sparkline(unknown, highs)}
 }
@@ -195,8 +215,11 @@ func timelineJSON(t *counter.Timeline) any {
 	counters := map[string]line{}
 	for key, c := range t.Counters {
 		l := line{Start: c.Start, Points: []point{}}
+		if c.HasPeak() {
+			l.Peak = &c.Peak
+		}
 		for _, p := range c.Points {
-			l.Peak, l.Points = &c.Peak, append(l.Points, point{counter.TimeText(p.Time.UnixMilli()), p.Value, p.High, p.Added, p.Removed})
+			l.Points = append(l.Points, point{counter.TimeText(p.Time.UnixMilli()), p.Value, p.High, p.Added, p.Removed})
 		}
 		counters[key] = l
 	}
@@ -213,5 +236,6 @@ func timelineJSON(t *counter.Timeline) any {
 		Counters    map[string]line `json:"counters"`
 		ChangeCount int64           `json:"changeCount"`
 		Changes     []eventJSON     `json:"changes,omitempty"`
-	}{t.Group, t.Revision, counter.TimeText(t.Since.UnixMilli()), counter.TimeText(t.Until.UnixMilli()), t.Step.Milliseconds(), counters, t.ChangeCount, changes}
+		NamesHidden bool            `json:"namesHidden,omitempty"`
+	}{t.Group, t.Revision, counter.TimeText(t.Since.UnixMilli()), counter.TimeText(t.Until.UnixMilli()), t.Step.Milliseconds(), counters, t.ChangeCount, changes, t.NamesHidden}
 }

@@ -272,21 +272,23 @@ func (p *program) eventPrinter() func(io.Writer, client.Event) error {
 
 // eventJSON is an event as in the HTTP API, with its cursor.
 type eventJSON struct {
-	Revision    uint64           `json:"revision"`
-	Type        string           `json:"type"`
-	Group       string           `json:"group"`
-	ID          string           `json:"id,omitempty"`
-	Key         string           `json:"key,omitempty"`
-	Value       *int64           `json:"value,omitempty"`
-	Delta       *int64           `json:"delta,omitempty"`
-	Amount      *int64           `json:"amount,omitempty"`
-	Hold        string           `json:"hold,omitempty"`
-	Contributor string           `json:"contributor,omitempty"`
-	Expired     bool             `json:"expired,omitempty"`
-	User        string           `json:"user,omitempty"`
-	TimeMs      int64            `json:"timeMs,omitempty"`
-	Counters    map[string]int64 `json:"counters,omitzero"`
-	Cursor      string           `json:"cursor,omitempty"`
+	Revision     uint64           `json:"revision"`
+	Type         string           `json:"type"`
+	Group        string           `json:"group"`
+	ID           string           `json:"id,omitempty"`
+	Key          string           `json:"key,omitempty"`
+	Value        *int64           `json:"value,omitempty"`
+	Previous     *int64           `json:"previous,omitempty"`
+	Delta        *int64           `json:"delta,omitempty"`
+	Amount       *int64           `json:"amount,omitempty"`
+	Hold         string           `json:"hold,omitempty"`
+	Contributor  string           `json:"contributor,omitempty"`
+	Contribution *int64           `json:"contribution,omitempty"`
+	Expired      bool             `json:"expired,omitempty"`
+	User         string           `json:"user,omitempty"`
+	TimeMs       int64            `json:"timeMs,omitempty"`
+	Counters     map[string]int64 `json:"counters,omitzero"`
+	Cursor       string           `json:"cursor,omitempty"`
 }
 
 // resetWord is the type of an event with the current counters.
@@ -314,6 +316,12 @@ func toJSON(e client.Event) eventJSON {
 	}
 	if e.Kind.Info().HasDelta {
 		converted.Delta = &e.Delta
+	}
+	if e.HasPrevious {
+		converted.Previous = &e.Previous
+	}
+	if e.HasContribution {
+		converted.Contribution = &e.Contribution
 	}
 	if e.Kind == counter.Confirm {
 		converted.Amount = &e.Amount
@@ -363,6 +371,9 @@ func printEventTable(out io.Writer, e client.Event) error {
 	default:
 		line += fmt.Sprintf(" = %d", e.Value)
 	}
+	if e.HasPrevious {
+		line += fmt.Sprintf("  (was %d)", e.Previous)
+	}
 	if e.Kind.Info().HasDelta {
 		line += fmt.Sprintf("  (%s by %d)", e.Kind, e.Delta)
 	}
@@ -374,6 +385,9 @@ func printEventTable(out io.Writer, e client.Event) error {
 	}
 	if e.Contributor != "" {
 		line += "  contribution of " + view.Name(e.Contributor)
+	}
+	if e.HasContribution {
+		line += fmt.Sprintf(" = %d", e.Contribution)
 	}
 	if e.User != "" {
 		line += "  by " + view.Name(e.User)

@@ -27,7 +27,7 @@ func AppendTimelineFields(out []byte, t *counter.Timeline, quoted bool) []byte {
 
 func appendCounterTimeline(out []byte, c counter.CounterTimeline, quoted bool) []byte {
 	var peak *int64
-	if len(c.Points) > 0 {
+	if c.HasPeak() {
 		peak = &c.Peak
 	}
 	out = appendNullable(append(out, `{"start":`...), c.Start, quoted)

@@ -17,10 +17,10 @@ func AppendEvents(out []byte, events []counter.Event, quoted bool) []byte {
 	return out
 }
 
-// appendEvent appends {"revision","type","group","key","value","delta","amount","hold",
-// "contributor","expired","user","timeMs"}. A delete has no value, only increases and decreases have a
-// delta, and only confirms an amount. Changes by anonymous callers have no user. A once has "id" in
-// place of "key" and "value".
+// appendEvent appends {"revision","type","group","key","value","previous","delta","amount","hold",
+// "contributor","contribution","expired","user","timeMs"}. A delete has no value. Only sets and deletes
+// have a previous value, only increases and decreases a delta, and only confirms an amount. Changes by
+// anonymous callers have no user. A once has "id" in place of "key" and "value".
 func appendEvent(out []byte, e *counter.Event, quoted bool) []byte {
 	out = opjson.AppendRevision(out, e.Revision)
 	out = append(out, `,"type":"`...)
@@ -31,6 +31,9 @@ func appendEvent(out []byte, e *counter.Event, quoted bool) []byte {
 	if !e.Kind.Info().TakesKeys && e.Kind != counter.Once {
 		out = opjson.AppendValue(append(out, `,"value":`...), e.Value, quoted)
 	}
+	if e.HasPrevious {
+		out = opjson.AppendValue(append(out, `,"previous":`...), e.Previous, quoted)
+	}
 	if e.Kind.Info().HasDelta {
 		out = opjson.AppendValue(append(out, `,"delta":`...), e.Delta, quoted)
 	}
@@ -39,6 +42,9 @@ func appendEvent(out []byte, e *counter.Event, quoted bool) []byte {
 	}
 	out = opjson.AppendStringField(out, "hold", e.Hold)
 	out = opjson.AppendStringField(out, "contributor", e.Contributor)
+	if e.HasContribution {
+		out = opjson.AppendValue(append(out, `,"contribution":`...), e.Contribution, quoted)
+	}
 	if e.Expired {
 		out = append(out, `,"expired":true`...)
 	}

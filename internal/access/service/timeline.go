@@ -18,6 +18,7 @@ type TimelineRequest struct {
 	Since, Until timeline.Bound
 	Step         time.Duration
 	Changes      int
+	Types        []counter.Kind // nil for all
 }
 
 // Timeline computes the past of a group from the history, and passes it to use. It includes every write
@@ -43,10 +44,11 @@ func (s *Service) Timeline(ctx context.Context, c *Caller, r TimelineRequest, us
 		return refusal
 	}
 	named, all := c.Principal.NamedInEvents(r.Group)
-	err := s.timelines.Timeline(ctx, timeline.Request{Range: steps, Keys: r.Keys, Changes: r.Changes, Current: current}, func(t *counter.Timeline) {
+	err := s.timelines.Timeline(ctx, timeline.Request{Range: steps, Keys: r.Keys, Changes: r.Changes, Types: r.Types, Current: current}, func(t *counter.Timeline) {
 		for i := range t.Changes {
 			if e := &t.Changes[i]; !all && !slices.Contains(named, e.Key) {
-				e.User, e.Contributor = "", ""
+				e.Anonymize()
+				t.NamesHidden = true
 			}
 		}
 		use(t)

@@ -14,7 +14,7 @@ import (
 
 const goldenName = "00000000000000000006-00000000000000000009-1760000000006-1760000000009.c1"
 
-// goldenEvents have every field and every flag of the format.
+// goldenEvents have every field and every flag that the format has below cluster level 10.
 func goldenEvents() []counter.Event {
 	return []counter.Event{
 		{Revision: 7, Kind: counter.Delete, Expired: true, Group: "room", Key: "old", TimeMs: startMs + 7},
@@ -25,8 +25,20 @@ func goldenEvents() []counter.Event {
 	}
 }
 
-func golden(t testing.TB) []byte {
-	text, err := os.ReadFile("testdata/history-v1.hex")
+// goldenEventsOfLevel10 have previous values and contributions, each followed by an event without one.
+func goldenEventsOfLevel10() []counter.Event {
+	return []counter.Event{
+		{Revision: 7, Kind: counter.Delete, Expired: true, Group: "room", Key: "old", HasPrevious: true, Previous: 12099, TimeMs: startMs + 7},
+		{Revision: 7, Kind: counter.Increase, Group: "room", Key: "likes", Value: 9, Delta: 2, Contributor: "ada", HasContribution: true, Contribution: 5, TimeMs: startMs + 7},
+		{Revision: 7, Kind: counter.Set, Group: "hall", Key: "likes", Value: math.MaxInt64, HasPrevious: true, Previous: math.MinInt64, TimeMs: startMs + 7},
+		{Revision: 9, Kind: counter.Set, Group: "hall", Key: "new", Value: 3, HasPrevious: true, TimeMs: startMs + 9},
+		{Revision: 9, Kind: counter.Decrease, Group: "room", Key: "likes", Value: 4, Delta: 5, Contributor: "ada", HasContribution: true, TimeMs: startMs + 9},
+		{Revision: 9, Kind: counter.Increase, Group: "room", Key: "likes", Value: 5, Delta: 1, TimeMs: startMs + 9},
+	}
+}
+
+func golden(t testing.TB, name string) []byte {
+	text, err := os.ReadFile("testdata/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,23 +51,28 @@ func golden(t testing.TB) []byte {
 
 // The bytes of a new file are not compared, because the compression may improve.
 func TestGoldenFile(t *testing.T) {
+	t.Run("level 1", func(t *testing.T) { testGoldenFile(t, "history-v1.hex", goldenEvents()) })
+	t.Run("level 10", func(t *testing.T) { testGoldenFile(t, "history-v10.hex", goldenEventsOfLevel10()) })
+}
+
+func testGoldenFile(t *testing.T, file string, want []counter.Event) {
 	written := start(t, Config{}, nil)
 	written.restore(6)
-	written.publish(7, goldenEvents()[:3]...)
-	written.publish(9, goldenEvents()[3:]...)
+	written.publish(7, want[:3]...)
+	written.publish(9, want[3:]...)
 	written.Sync(t.Context())
 	name, content := onlyFile(t, written.config.Files)
 	if name != goldenName {
 		t.Errorf("the name is %s", name)
 	}
-	for _, content := range [][]byte{golden(t), content} {
+	for _, content := range [][]byte{golden(t, file), content} {
 		files := memoryFiles()
 		if err := files.Write(goldenName, content); err != nil {
 			t.Fatal(err)
 		}
 		n := start(t, Config{Files: files}, nil)
 		n.restore(6)
-		if events, upTo, err := n.Read(6, ""); err != nil || upTo != 9 || !slices.Equal(events, goldenEvents()) {
+		if events, upTo, err := n.Read(6, ""); err != nil || upTo != 9 || !slices.Equal(events, want) {
 			t.Errorf("up to %d: %+v, %v", upTo, events, err)
 		}
 	}
@@ -63,7 +80,8 @@ func TestGoldenFile(t *testing.T) {
 
 // FuzzHistoryFile reads a file, and a file with right checksums whose block has arbitrary bytes.
 func FuzzHistoryFile(f *testing.F) {
-	f.Add(golden(f))
+	f.Add(golden(f, "history-v1.hex"))
+	f.Add(golden(f, "history-v10.hex"))
 	f.Add([]byte("\x1b\x01g\x01k\x02\x07\x02\x06\x02"))
 	n := start(f, Config{}, nil)
 	n.restore(9)

@@ -7,7 +7,10 @@
 //	group text, key text, user text
 //	time varint, revision uvarint   as differences to the event before
 //	hold text, contributor text
-//	kind byte, value varint, delta varint (for a confirm, the amount)
+//	kind byte                       from cluster level 10 on, plus 128 if there is a previous value,
+//	                                and plus 64 if there is a contribution
+//	value varint, delta varint (for a confirm, the amount)
+//	previous varint, contribution varint   each only if the kind byte says so
 //	ID text                         only for a once, which has events from cluster level 7 on
 package packed
 
@@ -27,6 +30,12 @@ const (
 	isExpired      = 32
 	hasHold        = 64
 	hasContributor = 128
+)
+
+// Flags in the kind byte.
+const (
+	hasContribution = 64
+	hasPrevious     = 128
 )
 
 // Append appends e to data. before is the event that precedes it.
@@ -66,9 +75,22 @@ func Append(data []byte, e, before *counter.Event) []byte {
 		data = wire.AppendText(data, e.Contributor)
 	}
 	data[at] = fields
-	data = append(data, byte(e.Kind))
+	kind := byte(e.Kind)
+	if e.HasPrevious {
+		kind |= hasPrevious
+	}
+	if e.HasContribution {
+		kind |= hasContribution
+	}
+	data = append(data, kind)
 	data = binary.AppendVarint(data, e.Value)
 	data = binary.AppendVarint(data, e.Delta+e.Amount) // one of them is 0
+	if e.HasPrevious {
+		data = binary.AppendVarint(data, e.Previous)
+	}
+	if e.HasContribution {
+		data = binary.AppendVarint(data, e.Contribution)
+	}
 	if e.Kind == counter.Once {
 		data = wire.AppendText(data, e.ID)
 	}
@@ -102,12 +124,24 @@ func Next(u *wire.Reader[string], e *counter.Event) {
 		e.Contributor = u.Text()
 	}
 	e.Expired = fields&isExpired != 0
-	e.Kind = counter.Kind(u.Byte())
+	e.Kind, e.HasPrevious, e.HasContribution = splitKind(u.Byte())
 	e.Value = u.Varint()
 	if e.Delta, e.Amount = u.Varint(), 0; e.Kind == counter.Confirm {
 		e.Delta, e.Amount = 0, e.Delta
 	}
+	e.Previous, e.Contribution = 0, 0
+	if e.HasPrevious {
+		e.Previous = u.Varint()
+	}
+	if e.HasContribution {
+		e.Contribution = u.Varint()
+	}
 	if e.Kind == counter.Once {
 		e.ID = u.Text()
 	}
+}
+
+// splitKind separates the flags of a kind byte from the kind.
+func splitKind(b byte) (_ counter.Kind, previous, contribution bool) {
+	return counter.Kind(b &^ (hasPrevious | hasContribution)), b&hasPrevious != 0, b&hasContribution != 0
 }

@@ -15,6 +15,9 @@ type View struct {
 	Value, Delta int64
 	Kind         counter.Kind
 	Expired      bool
+
+	HasPrevious, HasContribution bool
+	Previous, Contribution       int64
 }
 
 // Next is like the function Next. It reports whether the event is of another group than the one before.
@@ -43,8 +46,15 @@ func (v *View) Next(u *wire.Reader[[]byte]) (otherGroup bool) {
 		v.Contributor = u.Text()
 	}
 	v.Expired = fields&isExpired != 0
-	v.Kind = counter.Kind(u.Byte())
+	v.Kind, v.HasPrevious, v.HasContribution = splitKind(u.Byte())
 	v.Value, v.Delta = u.Varint(), u.Varint()
+	v.Previous, v.Contribution = 0, 0
+	if v.HasPrevious {
+		v.Previous = u.Varint()
+	}
+	if v.HasContribution {
+		v.Contribution = u.Varint()
+	}
 	switch v.Kind {
 	case counter.Confirm:
 		v.Delta = 0
@@ -67,6 +77,7 @@ func (v *View) Event() counter.Event {
 	return counter.Event{
 		Group: string(v.Group), Key: string(v.Key), User: string(v.User), Hold: string(v.Hold), Contributor: string(v.Contributor),
 		Revision: v.Revision, TimeMs: v.TimeMs, Value: v.Value, Delta: v.Delta, Kind: v.Kind, Expired: v.Expired,
+		HasPrevious: v.HasPrevious, Previous: v.Previous, HasContribution: v.HasContribution, Contribution: v.Contribution,
 	}
 }
 

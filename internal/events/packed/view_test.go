@@ -17,6 +17,8 @@ func FuzzView(f *testing.F) {
 		{Revision: 2, TimeMs: 9, Kind: counter.Confirm, Group: "g", Key: "a", Value: -2, Amount: -2, Hold: "h"},
 		{Revision: 3, TimeMs: 9, Kind: counter.Increase, Group: "other", Key: "b", Value: 1, Delta: 1, Contributor: "bob"},
 		{Revision: 4, TimeMs: 12, Kind: counter.Delete, Group: "other", Key: "b", Expired: true},
+		{Revision: 5, TimeMs: 12, Kind: counter.Set, Group: "other", Key: "b", Value: 3, HasPrevious: true, Previous: -7},
+		{Revision: 6, TimeMs: 12, Kind: counter.Increase, Group: "other", Key: "b", Value: 4, Delta: 1, Contributor: "bob", HasContribution: true, Contribution: 1},
 	} {
 		data, before = Append(data, &e, before), &e
 	}

@@ -14,8 +14,9 @@ import (
 // A Request asks for the timeline of a group.
 type Request struct {
 	Range
-	Keys    []string // nil for all; without duplicates
-	Changes int      // how many of the newest changes to return
+	Keys    []string       // nil for all; without duplicates
+	Changes int            // how many of the newest changes to return
+	Types   []counter.Kind // of the changes to count and return; nil for all
 	// Current is a reading of the group with those keys. The timeline includes no later revision.
 	Current counter.Reading
 }
@@ -32,7 +33,7 @@ type fold struct {
 // A line is one counter.
 type line struct {
 	key      string
-	start    *int64  // nil if it is unknown
+	start    *int64  // nil if the first event is a set or a delete from below cluster level 10
 	points   []point // only of the steps with events
 	revision uint64  // of the last event in the range
 }
@@ -74,6 +75,9 @@ func (f *fold) add(e *packed.View) {
 		return
 	}
 	l.add(e, (e.TimeMs-f.SinceMs)/f.StepMs)
+	if f.Types != nil && !slices.Contains(f.Types, e.Kind) {
+		return
+	}
 	if f.Changes > 0 {
 		if len(f.newest) < f.Changes {
 			f.newest = append(f.newest, packed.View{})
@@ -99,10 +103,12 @@ func (f *fold) lineOf(e *packed.View) *line {
 		return nil
 	}
 	l := &line{key: string(e.Key)}
-	switch e.Kind {
-	case counter.Increase:
+	switch {
+	case e.HasPrevious:
+		l.start = new(e.Previous)
+	case e.Kind == counter.Increase:
 		l.start = new(e.Value - e.Delta)
-	case counter.Decrease:
+	case e.Kind == counter.Decrease:
 		l.start = new(e.Value + e.Delta)
 	}
 	f.lines = append(f.lines, l)

@@ -85,7 +85,7 @@ func (c *Change) Events() []counter.Event {
 	kept := make([]counter.Event, 0, c.count)
 	for _, e := range c.run.events {
 		if c.hidden && !slices.Contains(c.named, e.Key) {
-			e.User, e.Contributor = "", ""
+			e.Anonymize()
 			if c.withIDs {
 				e.Hold, e.ID = "", ""
 			}

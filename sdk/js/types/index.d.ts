@@ -482,6 +482,8 @@ export interface LoggedChange {
   key: string
   /** The new value; missing after a delete. */
   value?: Int64
+  /** The value that a `set` or `delete` replaced, or 0 if there was none. Missing below cluster level 10. */
+  previous?: Int64
   /** By how much the counter has changed; only for `increase` and `decrease`. */
   delta?: Int64
   /** The change of the hold that stays; only for `confirm`. */
@@ -499,6 +501,8 @@ export interface LoggedChange {
   user?: string
   hold?: string
   contributor?: string
+  /** The new value of the contributor's contribution, or 0 if it has ended. Missing below cluster level 10. */
+  contribution?: Int64
   /** True if the counter was deleted because its time was up. */
   expired?: true
 }
@@ -514,6 +518,8 @@ export interface TimelineOptions extends CallOptions {
   keys?: readonly string[]
   /** How many of the range's newest changes to return, up to 1,000. */
   changes?: number
+  /** Limits `changes` and `changeCount` to these types. The default is all four. */
+  types?: readonly ('set' | 'increase' | 'decrease' | 'delete')[]
 }
 
 export interface Timeline {
@@ -528,16 +534,18 @@ export interface Timeline {
   changeCount: number
   /** As many as the option `changes` asks for, newest first. */
   changes: Omit<LoggedChange, 'cursor' | 'amount'>[]
+  /** True if `changes` lacks users and contributors, because the token lacks the permission `contributors`. */
+  namesHidden?: true
 }
 
 /** The past of one counter. While a counter does not exist, its value is 0. */
 export interface CounterTimeline {
   /**
-   * The value at `since`. It is null if the first change after that is a set or a delete, whose old
-   * value is unknown. The points then begin with the step of that change.
+   * The value at `since`. It is null if the first change after that is a set or a delete from below
+   * cluster level 10. The points then begin with the step of that change.
    */
   start: Int64 | null
-  /** The greatest `high`, or null if there are no points. */
+  /** The greatest `high`. If `start` is null, it is a lower bound, and null unless it is above 0. */
   peak: Int64 | null
   points: TimelinePoint[]
 }

@@ -98,17 +98,21 @@ class API:
         step: str | timedelta | None,
         keys: Sequence[str] | None,
         changes: int,
+        types: Sequence[str] | None,
     ) -> Call:
         if not isinstance(group, str):  # the URL would turn None into the group "None"
             raise TypeError(f"a group's ID must be a string, not {group!r}")
         if keys is not None and (isinstance(keys, str) or not keys or not all(isinstance(key, str) for key in keys)):
             raise TypeError(f"keys is {keys!r}; pass a list of one or more strings, or leave it out")
+        if types is not None and (isinstance(types, str) or not types):
+            raise TypeError(f"types is {types!r}; pass a list such as ['set', 'delete'], or leave it out")
         query: JSON = {"group": group, "since": time_text(since, "since")}
         optional = {
             "until": time_text(until, "until"),
             "step": time_text(step, "step"),
             "key": keys and list(dict.fromkeys(keys)),
             "changes": changes or None,
+            "type": types and list(types),
         }
         query.update((name, value) for name, value in optional.items() if value is not None)
         path = "/v1/groups/-/timeline?" + urlencode(query, doseq=True, quote_via=quote)

@@ -139,9 +139,10 @@ class AsyncClient:
         step: str | timedelta | None = None,
         keys: Sequence[str] | None = None,
         changes: int = 0,
+        types: Sequence[str] | None = None,
     ) -> JSON:
         """Works as Client.timeline does."""
-        return await self._dispatcher.run(self._api.timeline(group, since, until, step, keys, changes), TIMELINES)
+        return await self._dispatcher.run(self._api.timeline(group, since, until, step, keys, changes, types), TIMELINES)
 
     async def watch(self, *groups: str, cursor: str | None = None) -> AsyncGenerator[JSON, None]:
         """Yields the same events as Client.watch. To end it, leave the loop or cancel its task."""

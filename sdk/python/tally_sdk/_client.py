@@ -148,13 +148,14 @@ class Client:
         step: str | timedelta | None = None,
         keys: Sequence[str] | None = None,
         changes: int = 0,
+        types: Sequence[str] | None = None,
     ) -> JSON:
         """Returns the past of a group's counters, as the response of GET /v1/groups/{group}/timeline.
 
         since and until are each a datetime with a time zone, a timedelta before the cluster's time, or a
         string of the HTTP API such as "1h". The call can take 50 seconds longer than the client's timeout.
         """
-        return self._run(self._api.timeline(group, since, until, step, keys, changes))
+        return self._run(self._api.timeline(group, since, until, step, keys, changes, types))
 
     def watch(self, *groups: str, cursor: str | None = None) -> Generator[JSON, None, None]:
         """Yields the events of groups in order, and resumes on another node if one fails.

@@ -13,7 +13,9 @@ class Timeline(ClientTest):
     def test_arguments_and_retries(self) -> None:
         node = self.node(LOST, SUCCESS, TIMELINE)
         since = datetime(2030, 1, 1, tzinfo=timezone(timedelta(hours=1)))
-        timeline = self.client(node).timeline("a/b&", since, until=timedelta(minutes=5), step="10s", keys=["n", "m", "n"], changes=3)
+        timeline = self.client(node).timeline(
+            "a/b&", since, until=timedelta(minutes=5), step="10s", keys=["n", "m", "n"], changes=3, types=("set", "delete")
+        )
         self.assertEqual(timeline, TIMELINE.body)
         self.assertEqual(
             parse_qs(urlsplit(node.requests[2].path).query),
@@ -24,6 +26,7 @@ class Timeline(ClientTest):
                 "step": ["10s"],
                 "key": ["n", "m"],
                 "changes": ["3"],
+                "type": ["set", "delete"],
             },
         )
 
@@ -39,4 +42,5 @@ class Timeline(ClientTest):
         self.assertEqual(raised.exception.problem["earliest"], "2030-01-01T00:00:00.000Z")
         self.assertRaises(TypeError, client.timeline, None, "1h")
         self.assertRaises(TypeError, client.timeline, "g", "1h", keys="viewers")
+        self.assertRaises(TypeError, client.timeline, "g", "1h", types="set")
         self.assertRaisesRegex(ValueError, "no time zone", client.timeline, "g", datetime(2030, 1, 1))  # noqa: DTZ001

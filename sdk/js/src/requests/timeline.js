@@ -17,8 +17,8 @@ const SCAN_MS = 50_000
  */
 export async function timeline(calls, group, options) {
   const defaultTimeout = Math.min(calls.session.timeoutMs + SCAN_MS, TIMEOUT_MAX_MS)
-  const { since, until, step, keys, changes, signal, timeout = defaultTimeout, ...others } = checkOptions(options, "{since: '1h'}")
-  checkNoOthers(others, 'the options are since, until, step, keys, changes, signal and timeout')
+  const { since, until, step, keys, changes, types, signal, timeout = defaultTimeout, ...others } = checkOptions(options, "{since: '1h'}")
+  checkNoOthers(others, 'the options are since, until, step, keys, changes, types, signal and timeout')
   let path = withQuery(groupPath(group, 'timeline'), encodeQuery({
     since: encodeTime('since', since),
     ...(until !== undefined && { until: encodeTime('until', until) }),
@@ -31,6 +31,11 @@ export async function timeline(calls, group, options) {
     if (keys.length === 0) throw TallyError.refused('invalid_request', 'keys is empty; name at least one key, or leave it out')
     keys.forEach(checkKey)
     for (const key of new Set(keys)) path = withQuery(path, encodeQuery({ key }))
+  }
+  if (types !== undefined) {
+    checkArray('types', types)
+    if (types.length === 0) throw TallyError.refused('invalid_request', 'types is empty; name at least one type, or leave it out')
+    for (const type of types) path = withQuery(path, encodeQuery({ type })) // the nodes check it
   }
   const accepts = (/** @type {any} */ reply) => reply?.group === group && typeof reply.stepMs === 'number'
   return decodeTimeline(await calls.call({ method: 'GET', path, mutates: false, patient: true, extraMs: SCAN_MS, accepts }, { signal, timeout }))

@@ -51,7 +51,7 @@ export function compare(before, after) {
 
 /** @param {any} event */
 export function decodeChange({ timeMs, ...event }) {
-  for (const name of ['value', 'delta', 'amount']) if (name in event) event[name] = decodeInt64(event[name])
+  for (const name of ['value', 'previous', 'delta', 'amount', 'contribution']) if (name in event) event[name] = decodeInt64(event[name])
   return { ...event, time: new Date(timeMs) }
 }
 
