@@ -81,7 +81,9 @@ func TestRanksSurviveSnapshotsAndBackups(t *testing.T) {
 			n.Crash()
 		}
 		away.Wipe()
-		away.Restore(backup.Body)
+		if err := away.TryRestore(backup.Body, server.Purpose{Copy: true}); err != nil {
+			t.Fatal(err)
+		}
 		away.Configure(func(config *server.Config) { config.InitialCluster = nil })
 		away.Start()
 		if got := ranksOn(t, c, away); got != want {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -28,14 +29,19 @@ type Purpose = lifecycle.Purpose
 // PurposeError means that a Purpose is missing, or leaves a doubt.
 type PurposeError = lifecycle.PurposeError
 
-// ResolvePurpose returns the short IDs of the clusters that a new cluster in the data directory dir replaces.
-// source is the cluster from which its data comes. survivor is nil unless that data is the node's own.
-func ResolvePurpose(purpose Purpose, dir, source string, survivor *Survivor) ([]string, error) {
-	origin := lifecycle.Origin{Source: source, IsOwn: survivor != nil, Here: members.SetAsideClusters(dir)}
+// ResolvePurpose returns the short IDs of the clusters that a new cluster replaces. folders are those of its data
+// directory, and source is the cluster from which its data comes. survivor is nil unless that data is the node's own.
+func ResolvePurpose(purpose Purpose, folders storage.Folders, source string, survivor *Survivor) ([]string, error) {
+	origin := lifecycle.Origin{Source: source, IsOwn: survivor != nil, Here: members.SetAsideClusters(folders)}
 	if survivor != nil {
-		origin.Here[lifecycle.Short(source)] = survivor.Replaces
+		origin.Here = slices.Insert(origin.Here, 0, lifecycle.Resident{ID: lifecycle.Short(source), Replaces: survivor.Replaces})
 	}
 	return purpose.Resolve(origin)
+}
+
+// IsAnySetAside reports whether the folders have data of a cluster with one of these short IDs.
+func IsAnySetAside(folders storage.Folders, ids []string) bool {
+	return slices.ContainsFunc(members.SetAsideClusters(folders), func(r lifecycle.Resident) bool { return slices.Contains(ids, r.ID) })
 }
 
 // Beginning says how a new cluster treats other clusters. The zero value is a copy.
@@ -49,7 +55,7 @@ type Beginning struct {
 // of the machine becomes the new cluster's initial state; see fsm.Machine.BeginCluster. The
 // store must be new.
 func BeginCluster(store *storage.Store, machine *fsm.Machine, beginning Beginning) error {
-	record := lifecycle.Record{Replaces: beginning.Replaces, Served: beginning.SkipCheck}
+	record := lifecycle.Record{Replaces: beginning.Replaces, Exact: len(beginning.Replaces) > 0, Served: beginning.SkipCheck}
 	if err := members.SaveRecord(store.Stable, record); err != nil {
 		return err
 	}

@@ -32,9 +32,6 @@ const (
 
 func tagOf(text []byte) uint32 { return max(1, uint32(xxhash.Sum64(text))) }
 
-// ClusterTag returns the tag of the epoch with which the cluster with this ID began.
-func ClusterTag(clusterID string) uint32 { return tagOf([]byte(clusterID)) }
-
 // followTerm begins an epoch if the command just applied is the first of its term, or has activated
 // epochLevel. before is the entry before that command.
 func (s *state) followTerm(before entryID, c *Command) {

@@ -347,7 +347,7 @@ lose_everything() {
   documented 1 backup.md "Fetch a backup" 2 SNAPSHOT_ID latest
   set_aside 1 2 3
   stops 1 "${step2[@]}" # a new disk does not show which cluster is meant
-  old=$(grep -oE -- '--replace=[0-9a-f]{8}' "$work/out" | head -n 1)
+  old=$(grep -oE -- '--replace=[0-9a-f,]+' "$work/out" | head -n 1)
   documented 1 "${step2[@]}" --replace "$old"
   start_others "${members[@]:1}"
   documented 1 backup.md "Every night" 1

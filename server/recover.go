@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -27,20 +29,24 @@ type Restoration struct {
 	Contents fsm.Contents // state of the new cluster
 	Replaces []string     // the short IDs of the clusters that it replaces
 	Source   string       // the ID of the backup's cluster
+	// ReplacesResident means that one of the replaced clusters has data in the directory, so its ID is no typo.
+	ReplacesResident bool
 }
 
 // Restore creates the data directory of a node from a backup. The node is the only member of a new
 // cluster. If the directory has data, or the backup is corrupt, the directory stays as it is.
 func Restore(backup io.Reader, dir, nodeID string, logStore storage.LogStore, purpose Purpose) (r Restoration, err error) {
-	machine := fsm.NewMachine(fsm.Config{})
+	machine, folders := fsm.NewMachine(fsm.Config{}), storage.FoldersIn(dir)
 	read := func() (err error) {
 		if err = machine.Restore(io.NopCloser(backup)); err == nil {
 			r.Source = machine.ClusterID()
-			r.Replaces, err = cluster.ResolvePurpose(purpose, dir, r.Source, nil)
+			r.Replaces, err = cluster.ResolvePurpose(purpose, folders, r.Source, nil)
+			r.ReplacesResident = cluster.IsAnySetAside(folders, r.Replaces)
 		}
 		return err
 	}
-	if !purpose.IsDeclared() { // the refusal names the backup's cluster, and needs no directory
+	// The refusal offers commands, so it must not hide that an existing directory would refuse them all.
+	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) && !purpose.IsDeclared() {
 		return Restoration{}, read()
 	}
 	err = storage.Create(offline(dir, nodeID, logStore), func(store *storage.Store) error {
@@ -103,7 +109,7 @@ func Recover(ctx context.Context, dir string, purpose Purpose, force bool) (Reco
 			return err
 		}
 		r.Contents, r.Corruption = machine.Contents(), old.Corruption()
-		if r.Replaces, err = cluster.ResolvePurpose(purpose, dir, r.Survivor.ClusterID, &r.Survivor); err != nil {
+		if r.Replaces, err = cluster.ResolvePurpose(purpose, storage.FoldersIn(dir), r.Survivor.ClusterID, &r.Survivor); err != nil {
 			return err
 		}
 		err = r.CheckAlone(ctx, force || purpose.Copy)

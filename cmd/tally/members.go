@@ -186,8 +186,8 @@ func (p *program) askCluster(ctx context.Context) (counter.Cluster, error) {
 }
 
 // askBestEndpoint asks all endpoints at once, so that a node that hangs delays nothing.
-// It returns the first answer with a leader: a node without one may be partitioned. If there is no
-// leader, it returns the answer of the node that reaches the most voters.
+// It returns the first answer with a leader that serves: a node without one may be partitioned. If there is no
+// such leader, it returns the answer of the node that reaches the most voters.
 func (p *program) askBestEndpoint(ctx context.Context) endpointAnswer {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -195,13 +195,14 @@ func (p *program) askBestEndpoint(ctx context.Context) endpointAnswer {
 	if err != nil {
 		return endpointAnswer{err: err}
 	}
+	serves := func(a endpointAnswer) bool { return a.cluster.Leader != nil && !health.IsStopped(a.cluster) }
 	best := <-answers
 	for range len(p.settings.Endpoints) - 1 {
-		if best.err == nil && best.cluster.Leader != nil {
+		if best.err == nil && serves(best) {
 			break
 		}
 		next := <-answers
-		better := next.cluster.Leader != nil || health.Count(next.cluster).Answering >= health.Count(best.cluster).Answering
+		better := serves(next) || health.Count(next.cluster).Answering >= health.Count(best.cluster).Answering
 		// A node that waits for its cluster says more than one that is not running.
 		silent := errors.Is(best.err, client.ErrUnreachable) && !errors.Is(best.err, counter.NoLeader)
 		if next.err == nil && better || silent {

@@ -20,7 +20,8 @@ meet it never serve again, and clients follow it. With --copy, it runs beside th
 // noClusterID is the value of a --replace without IDs.
 const noClusterID = "this"
 
-var clusterIDPattern = regexp.MustCompile(`^[0-9a-f]{8,}$`)
+// clusterIDsPattern matches a cluster ID, or several with commas between them.
+var clusterIDsPattern = regexp.MustCompile(`^[0-9a-f]{8,}(,[0-9a-f]{8,})*$`)
 
 // purposeFlags are the flags with which restore and recover learn what the new cluster is for.
 type purposeFlags struct {
@@ -30,7 +31,7 @@ type purposeFlags struct {
 
 func addPurposeFlags(c *cobra.Command) *purposeFlags {
 	f := &purposeFlags{}
-	c.Flags().StringSliceVar(&f.replace, "replace", nil, "take the place of this node's cluster, or with --replace=ID,... of the clusters with these `IDs`")
+	c.Flags().StringSliceVar(&f.replace, "replace", nil, "take the place of this node's cluster, or with --replace=ID,... of exactly the clusters with these `IDs`")
 	c.Flags().Lookup("replace").NoOptDefVal = noClusterID
 	c.Flags().BoolVar(&f.copy, "copy", false, "run beside the old cluster, for a test or for staging")
 	return f
@@ -40,7 +41,7 @@ func addPurposeFlags(c *cobra.Command) *purposeFlags {
 // the ID in "--replace ID" arrives as an argument.
 func purposeArguments(count int, form string) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
-		if at := slices.IndexFunc(args, clusterIDPattern.MatchString); at >= 0 && len(args) > count && c.Flags().Changed("replace") {
+		if at := slices.IndexFunc(args, clusterIDsPattern.MatchString); at >= 0 && len(args) > count && c.Flags().Changed("replace") {
 			return usagef("write --replace=%s, with an equals sign", args[at])
 		}
 		return arguments(count, count, form)(c, args)
@@ -55,7 +56,7 @@ func (f *purposeFlags) read(config server.Config) (server.Purpose, error) {
 		NamesOthers: len(config.Join) > 0 || len(config.InitialCluster) > 1 || len(config.Peers) > 1,
 	}
 	for _, id := range purpose.IDs {
-		if !clusterIDPattern.MatchString(id) {
+		if !clusterIDsPattern.MatchString(id) {
 			return purpose, usagef("--replace: %q is not a cluster ID; give the ID, or its first 8 characters", id)
 		}
 	}
@@ -94,16 +95,19 @@ func explainPurpose(c *cobra.Command, args []string, err error) error {
 		fmt.Fprintf(&text, "To take the place of cluster %s, whose nodes then never serve again:\n  %s --replace=%s\n",
 			strings.Join(ids, " and "), command.String(), strings.Join(ids, ","))
 	}
-	return usagef("%s Nothing was changed.\n%sTo make a copy, which stops no cluster:\n  %s --copy", doubt.Problem, text.String(), command.String())
+	if doubt.MayCopy {
+		fmt.Fprintf(&text, "To make a copy, which stops no cluster:\n  %s --copy", command.String())
+	}
+	return usagef("%s Nothing was changed.\n%s", doubt.Problem, strings.TrimSuffix(text.String(), "\n"))
 }
 
 // warnOfSparedSource points out an ID that may be mistyped. It cannot be refused, because the cluster to
 // replace may be staging, or the result of an earlier restore.
 func (p *program) warnOfSparedSource(r server.Restoration) {
 	isSource := func(id string) bool { return strings.HasPrefix(r.Source, id) }
-	if len(r.Replaces) > 0 && r.Source != "" && !slices.ContainsFunc(r.Replaces, isSource) {
+	if len(r.Replaces) > 0 && !r.ReplacesResident && r.Source != "" && !slices.ContainsFunc(r.Replaces, isSource) {
 		fmt.Fprintf(p.Stderr, "The backup comes from cluster %.8s, which --replace does not name, so its nodes can still serve. "+
-			"If the ID was a mistake, run \"tally set-aside\", and restore again with --replace=%.8[1]s.\n", r.Source)
+			"To replace that cluster too, run \"tally set-aside\", and restore again with --replace=%s,%.8[1]s.\n", r.Source, strings.Join(r.Replaces, ","))
 	}
 }
 

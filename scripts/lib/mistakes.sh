@@ -35,7 +35,7 @@ skip_two_set_asides() {
   refuses_writes 1 'stop the old nodes'
   shell 1 '! tally check'
   printed '^TALLY CRITICAL - n1 was restored .*next: .*stop the old nodes'
-  old=$(grep -oE -- '--replace=[0-9a-f]{8}' "$work/out" | head -n 1)
+  old=$(grep -oE -- '--replace=[0-9a-f,]+' "$work/out" | head -n 1)
   counting_continues
 
   set_aside 2 3

@@ -32,8 +32,8 @@ type Local struct {
 	Reachable              []string      // the addresses of the members that this process has recently heard
 	Leader                 string
 	Removed                bool
-	SetAside               bool     // the node is empty, because "tally set-aside" has moved its data
-	SetAsideClusters       []string // with SetAside: the short IDs of the clusters of that data
+	SetAside               bool       // the node is empty, because "tally set-aside" has moved its data
+	SetAsideClusters       []Resident // with SetAside: the clusters of that data
 }
 
 // Probe lists the addresses that a node asks in one round. Any node answers with its hello, but a node of

@@ -1,8 +1,11 @@
 package lifecycle_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"time"
 
 	"tally/cluster/internal/lifecycle"
 )
@@ -10,11 +13,11 @@ import (
 // book is what the operator knows: the commands that were typed, and what the machines have done. It reads none
 // of the nodes' records.
 type book struct {
-	// By cluster: must has the clusters that its command certainly replaces. may adds those that the operator
-	// cannot be surprised about, because their data lay on that machine, or a named cluster had replaced them.
-	must, may [32]clusterSet
-	founder   [32]string // by cluster: the incarnation of its restored or recovered node
-	served    clusterSet
+	// By cluster:
+	declared [32][]string  // the row "replaces" that its command has printed
+	began    [32]time.Time // by the clock that its command has read
+	founder  [32]string    // the incarnation of its restored or recovered node
+	served   [32]bool
 
 	// By machine, for the data that it has now:
 	stopped  [machineCount]string   // its incarnation, once it has said that it never serves again
@@ -29,37 +32,58 @@ func (b *book) fail(format string, arguments ...any) {
 	}
 }
 
-// noteCommand notes what a restore or a recovery on a machine has declared.
-func (w *world) noteCommand(i, cluster int, isRecovery bool, typed flags) {
-	b, m := &w.book, &w.machines[i]
-	b.founder[cluster] = fmt.Sprint("later-", w.serial+1)
-	if typed.isCopy {
-		return
-	}
-	must, may := typed.named, clusterSet(0)
-	if isRecovery {
-		must |= 1 << m.cluster
-	}
-	for _, old := range m.folders {
-		if !isRecovery && typed.named == 0 {
-			must |= 1 << old.cluster
-		} else if isRecovery && b.may[old.cluster].has(m.cluster) { // it goes back to the old data
-			may |= 1 << old.cluster
-		}
-	}
-	may |= must
-	for earlier := range cluster {
-		if may.has(earlier) {
-			b.may[cluster] |= b.may[earlier]
-		}
-	}
-	b.must[cluster], b.may[cluster] = must, b.may[cluster]|may
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(id string) bool { return slices.Contains(b, id) })
 }
 
-// isDeclaredReplaced reports whether a command has named a cluster, and the result has served.
+func (b *book) names(cluster, old int) bool { return slices.Contains(b.declared[cluster], short(old)) }
+
+// replaces reports whether the command of a cluster has named another one, or the same one as an earlier command.
+func (b *book) replaces(cluster, old int) bool {
+	return b.names(cluster, old) || !b.names(old, cluster) && overlap(b.declared[cluster], b.declared[old]) && b.began[cluster].After(b.began[old])
+}
+
+// noteCommand checks that the newest cluster replaces exactly the typed IDs. Without IDs, it must replace the
+// cluster that has run here last, and none that has no data here.
+func (w *world) noteCommand(i int, typed lifecycle.Purpose, replaces []string) {
+	b, m := &w.book, &w.machines[i]
+	b.declared[w.clusters], b.began[w.clusters], b.founder[w.clusters] = replaces, w.now.Add(-w.behind), m.incarnation
+	isRight := slices.Equal(replaces, typed.IDs)
+	if typed.Replace && len(typed.IDs) == 0 {
+		isRight = slices.Contains(replaces, m.residents()[0].ID) && !slices.ContainsFunc(replaces, func(id string) bool {
+			return !slices.ContainsFunc(m.residents(), func(r lifecycle.Resident) bool { return r.ID == id })
+		})
+	}
+	if !isRight || typed.Replace && m.cluster != 0 && !slices.Contains(replaces, short(m.cluster)) {
+		b.fail("the command replaces other clusters than it was told: %v for %+v", replaces, typed)
+	}
+}
+
+// noteRefusal checks the commands that a refusal offers.
+func (w *world) noteRefusal(i int, typed lifecycle.Purpose, err error) {
+	m := &w.machines[i]
+	doubt, _ := errors.AsType[*lifecycle.PurposeError](err)
+	for _, ids := range doubt.Choices {
+		w.checkOffer(m, ids)
+	}
+	if _, err := (lifecycle.Purpose{Copy: true, NamesOthers: typed.NamesOthers}).Resolve(m.origin()); doubt.MayCopy != (err == nil) {
+		w.book.fail("an offer is wrong: the refusal offers a copy: %t, and --copy returns %v", doubt.MayCopy, err)
+	}
+	if here := m.residents(); len(here) > 0 && doubt.Choices[0][0] != here[0].ID {
+		w.book.fail("an offer is wrong: %v comes before %s, which has run here last", doubt.Choices[0], here[0].ID)
+	}
+}
+
+func (w *world) checkOffer(m *machine, ids []string) {
+	if replaces, err := naming(ids...).Resolve(m.origin()); !slices.Equal(replaces, ids) {
+		w.book.fail("an offer is wrong: --replace=%v returns %v, %v", ids, replaces, err)
+	}
+}
+
+// isDeclaredReplaced reports whether a cluster that replaces this one has served.
 func (w *world) isDeclaredReplaced(old int) bool {
 	for cluster := range w.clusters + 1 {
-		if w.book.served.has(cluster) && w.book.may[cluster].has(old) {
+		if w.book.served[cluster] && w.book.replaces(cluster, old) {
 			return true
 		}
 	}
@@ -74,17 +98,22 @@ func (w *world) noteState(i int) {
 	case m.cluster == 0:
 	case !isStopped && b.stopped[i] == m.incarnation:
 		b.fail("a stop is not final: %s has stopped, and is back without an operator", m.id)
-	case isStopped && b.served.has(m.cluster) && !w.isDeclaredReplaced(m.cluster):
+	case isStopped && b.served[m.cluster] && !w.isDeclaredReplaced(m.cluster):
 		b.fail("a cluster stops that nobody has replaced: %s", m.state.Detail)
-	case isStopped:
+	case isStopped && b.stopped[i] != m.incarnation:
 		b.stopped[i] = m.incarnation
+		for _, offer := range strings.Split(m.state.Detail, "tally recover --replace=")[1:] {
+			ids, _, _ := strings.Cut(offer, `"`)
+			w.checkOffer(m, strings.Split(ids, ","))
+		}
+	case isStopped:
 	case !m.state.Refuses():
-		b.served, b.settings[i] = b.served|1<<m.cluster, m.named()
-	case b.served.has(m.cluster) && !w.hasNewSettings(i):
+		b.served[m.cluster], b.settings[i] = true, m.named()
+	case b.served[m.cluster] && !w.hasNewSettings(i):
 		b.fail("a cluster stops that nobody has replaced: %s", m.state.Detail)
 	}
 	for cluster := range w.clusters + 1 {
-		if cluster > 0 && m.state.Replaces(clusterIDs[cluster]) && !b.may[m.cluster].has(cluster) {
+		if cluster > 0 && m.state.Replaces(clusterIDs[cluster]) && !b.names(m.cluster, cluster) {
 			b.fail("%s invites the clients of a cluster that it does not replace", m.id)
 		}
 	}
@@ -97,7 +126,7 @@ func (w *world) hasNewSettings(i int) bool {
 }
 
 func (w *world) noteExit(i int) {
-	if m := &w.machines[i]; w.book.served.has(m.cluster) && !w.hasNewSettings(i) {
+	if m := &w.machines[i]; w.book.served[m.cluster] && !w.hasNewSettings(i) {
 		w.book.fail("a cluster stops that nobody has replaced: %s exits", m.id)
 	}
 }
@@ -105,15 +134,17 @@ func (w *world) noteExit(i int) {
 // noteJoin checks step 3: a node joins the restored node that its settings name, and not a copy beside it.
 func (w *world) noteJoin(i, cluster int) {
 	b, m := &w.book, &w.machines[i]
-	replacesOwn := func(sets *[32]clusterSet, cluster int) bool {
-		return slices.ContainsFunc(m.folders, func(old folder) bool { return sets[cluster].has(old.cluster) })
+	replacesOwn := func(cluster int) bool {
+		return slices.ContainsFunc(m.folders, func(old lifecycle.Resident) bool {
+			return slices.Contains(b.declared[cluster], old.ID) || overlap(b.declared[cluster], old.Replaces)
+		})
 	}
 	for _, address := range m.named() {
 		k := w.dial(i, address)
-		if k < 0 || m.cluster != 0 || replacesOwn(&b.may, cluster) {
+		if k < 0 || m.cluster != 0 || replacesOwn(cluster) {
 			continue
 		}
-		if other := &w.machines[k]; b.founder[other.cluster] == other.incarnation && replacesOwn(&b.must, other.cluster) {
+		if other := &w.machines[k]; b.founder[other.cluster] == other.incarnation && replacesOwn(other.cluster) {
 			b.fail("a node joins the wrong cluster: the settings of %s name %s, which replaces its cluster", m.id, other.id)
 		}
 	}
@@ -132,14 +163,18 @@ func (w *world) checkCalm() {
 		if a.running && a.state.Phase == lifecycle.Checking {
 			w.book.fail("%s keeps waiting: %s", a.id, a.state.Detail)
 		}
-		// A node that has lost its cluster in the second of its join has not learned what that one replaces.
-		isInformed := a.leader >= 0 || w.book.founder[a.cluster] == a.incarnation
 		for k := range w.machines {
-			if b := &w.machines[k]; w.linked(i, k) && a.cluster != b.cluster && b.cluster != 0 && w.book.served.has(a.cluster) && isInformed {
+			if b := &w.machines[k]; w.linked(i, k) && a.cluster != b.cluster && b.cluster != 0 && w.book.served[a.cluster] && w.isInformed(a) {
 				w.checkPair(a, b, w.acknowledges(i) && w.acknowledges(k))
 			}
 		}
 	}
+}
+
+// isInformed is false for a node that may have lost its cluster in the second of its join, before it has learned
+// what that cluster replaces.
+func (w *world) isInformed(m *machine) bool {
+	return m.leader >= 0 || w.book.founder[m.cluster] == m.incarnation
 }
 
 // checkPair checks two nodes of different clusters that can reach each other. The cluster of a has served.
@@ -149,11 +184,11 @@ func (w *world) checkPair(a, b *machine, bothServe bool) {
 	if !isAtMember && !slices.Contains(a.listed, b.address) && !slices.Contains(b.listed, a.address) {
 		return
 	}
-	isReported := a.state.Conflict != "" || b.state.Conflict != ""
+	mustStop := book.names(a.cluster, b.cluster) || book.replaces(a.cluster, b.cluster) && w.isInformed(b)
 	switch {
-	case book.must[a.cluster].has(b.cluster) && b.state.Phase != lifecycle.Stopped:
+	case mustStop && b.state.Phase != lifecycle.Stopped:
 		book.fail("a replaced cluster continues: %s runs beside %s", b.id, a.id)
-	case bothServe && !isReported && (isAtMember || book.must[a.cluster]&book.must[b.cluster] != 0):
+	case bothServe && isAtMember && a.state.Conflict == "" && b.state.Conflict == "":
 		book.fail("two clusters serve without a report: those of %s and %s", a.id, b.id)
 	}
 }

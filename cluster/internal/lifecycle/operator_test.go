@@ -10,17 +10,12 @@ import (
 
 // This file has the commands and procedures of the manual, as the operator of a world runs them.
 
-// flags is what the operator has typed: --copy, --replace, or --replace with the IDs of some clusters.
-type flags struct {
-	isCopy bool
-	named  clusterSet
-}
-
 var (
-	asCopy       = flags{isCopy: true}
-	asReplace    = flags{}
-	asProduction = flags{named: 1 << production}
+	asCopy    = lifecycle.Purpose{Copy: true}
+	asReplace = lifecycle.Purpose{Replace: true}
 )
+
+func naming(ids ...string) lifecycle.Purpose { return lifecycle.Purpose{Replace: true, IDs: ids} }
 
 // wipe gives a machine a new disk.
 func (w *world) wipe(i int) {
@@ -32,49 +27,49 @@ func (w *world) wipe(i int) {
 	}
 }
 
+// residents returns the clusters that have data on a machine, the newest first.
+func (m *machine) residents() []lifecycle.Resident {
+	if m.cluster == 0 {
+		return m.folders
+	}
+	return append([]lifecycle.Resident{{ID: short(m.cluster), Replaces: m.record.Replaces}}, m.folders...)
+}
+
 func (w *world) setAside(i int) {
 	m := &w.machines[i]
-	folders := m.folders
-	if m.cluster != 0 {
-		folders = append(slices.Clip(folders), folder{m.cluster, m.record.Replaces})
-	}
+	folders := m.residents()
 	w.wipe(i)
 	m.folders, m.setAside = folders, true
 }
 
 // restore runs steps 1 and 2 on a machine, with a backup of the first cluster.
-func (w *world) restore(i int, typed flags) {
+func (w *world) restore(i int, typed lifecycle.Purpose) {
 	w.setAside(i)
-	w.beginCluster(i, lifecycle.Origin{Source: clusterIDs[production], Here: map[string][]string{}}, typed)
+	w.recover(i, typed)
 }
 
-func (w *world) recover(i int, typed flags) {
-	m := &w.machines[i]
-	m.running = false
-	w.beginCluster(i, lifecycle.Origin{Source: clusterIDs[m.cluster], IsOwn: true, Here: map[string][]string{short(m.cluster): m.record.Replaces}}, typed)
+// origin describes the data of a machine, or if it has none, the backup.
+func (m *machine) origin() lifecycle.Origin {
+	return lifecycle.Origin{Source: clusterIDs[max(m.cluster, production)], IsOwn: m.cluster != 0, Here: m.residents()}
 }
 
-// beginCluster starts the node of a machine as a new cluster, unless the command refuses the flags.
-func (w *world) beginCluster(i int, origin lifecycle.Origin, typed flags) {
+// recover starts the node of a machine as a new cluster, unless the command refuses the flags.
+func (w *world) recover(i int, typed lifecycle.Purpose) {
 	m := &w.machines[i]
-	for _, old := range m.folders {
-		origin.Here[short(old.cluster)] = old.replaces
-	}
-	purpose := lifecycle.Purpose{Replace: !typed.isCopy, Copy: typed.isCopy, NamesOthers: len(m.named()) > 0}
-	for cluster, id := range clusterIDs {
-		if typed.named.has(cluster) {
-			purpose.IDs = append(purpose.IDs, id)
-		}
-	}
-	replaces, err := purpose.Resolve(origin)
+	m.running, typed.NamesOthers = false, len(m.named()) > 0
+	replaces, err := typed.Resolve(m.origin())
 	if err != nil {
+		w.noteRefusal(i, typed, err)
 		return
 	}
+	if w.bug == inheritsIDs && len(replaces) > 0 && len(m.residents()) > 0 {
+		replaces = slices.Concat(replaces, m.residents()[0].Replaces)
+	}
 	w.clusters++
-	w.noteCommand(i, w.clusters, origin.IsOwn, typed)
 	w.newIncarnation(m)
-	m.record, m.raftLog = &lifecycle.Record{Replaces: replaces}, raftLog{
-		cluster: w.clusters, index: uint64(w.now.UnixMicro()), known: []string{m.id}, admitted: []string{m.incarnation},
+	w.noteCommand(i, typed, replaces)
+	m.record, m.raftLog = &lifecycle.Record{Replaces: replaces, Exact: len(replaces) > 0}, raftLog{
+		cluster: w.clusters, index: uint64(w.now.Add(-w.behind).UnixMicro()), known: []string{m.id}, admitted: []string{m.incarnation},
 		servers: []raft.Server{{ID: raft.ServerID(m.id), Address: raft.ServerAddress(m.id)}},
 	}
 	w.start(i)
@@ -168,7 +163,7 @@ func (w *world) followAdvice() {
 	if w.machines[first].cluster != 0 {
 		w.recover(first, asReplace)
 	} else {
-		w.restore(first, asProduction)
+		w.restore(first, naming(short(production)))
 	}
 }
 

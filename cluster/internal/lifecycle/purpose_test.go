@@ -10,37 +10,43 @@ import (
 )
 
 func TestResolve(t *testing.T) {
-	type here = map[string][]string
 	replace, asCopy := lifecycle.Purpose{Replace: true}, lifecycle.Purpose{Copy: true, NamesOthers: true}
 	naming := func(ids ...string) lifecycle.Purpose { return lifecycle.Purpose{Replace: true, IDs: ids} }
 	for name, c := range map[string]struct {
 		purpose lifecycle.Purpose
 		isOwn   bool
-		here    here // the data comes from p
+		here    string // the newest first; "n>p" means that n replaces p. The data comes from p.
 		want    string
 	}{
-		"no flag":                              {lifecycle.Purpose{}, false, here{"p": nil}, "choices [[p]]"},
-		"both flags":                           {lifecycle.Purpose{Replace: true, Copy: true}, true, here{"p": nil, "s": nil}, "choices [[p]]"},
-		"the three steps":                      {replace, false, here{"p": nil}, "[p]"},
-		"a second restore":                     {replace, false, here{"n": {"p"}}, "[n p]"},
-		"folders of earlier restores":          {replace, false, here{"p": {"o"}, "o": nil}, "[p o]"},
-		"a new disk":                           {replace, false, nil, "choices [[p]]"},
-		"a new disk and an ID":                 {naming("0123456789abcdef"), false, nil, "[01234567]"},
-		"staging without an ID":                {replace, false, here{"s": nil}, "choices [[p] [s]]"},
-		"staging on a machine of production":   {replace, false, here{"p": nil, "s": nil}, "choices [[p] [s]]"},
-		"staging with its ID":                  {naming("s"), false, here{"p": nil, "s": {"r"}}, "[s r]"},
-		"a copy":                               {asCopy, false, here{"s": nil}, "[]"},
-		"a copy in step 2":                     {asCopy, false, here{"p": nil}, "choices [[p]]"},
-		"a copy on a removed machine":          {lifecycle.Purpose{Copy: true}, false, here{"p": nil}, "[]"},
-		"a recovery":                           {replace, true, here{"p": {"o"}, "s": nil}, "[p o]"},
-		"going back to the old data":           {replace, true, here{"p": nil, "n": {"p"}}, "[n p]"},
-		"a recovery after a mistake":           {naming("x"), true, here{"p": nil}, "[p x]"},
-		"a clone with the original's settings": {asCopy, true, here{"p": nil}, "choices [[p]]"},
+		"no flag":                              {lifecycle.Purpose{}, false, "p", "choices [[p]] or a copy"},
+		"both flags":                           {lifecycle.Purpose{Replace: true, Copy: true}, true, "p>o s", "choices [[p] [p o]] or a copy"},
+		"the three steps":                      {replace, false, "p", "[p]"},
+		"a second restore":                     {replace, false, "n>p p", "[n p]"},
+		"after a mistaken ID":                  {replace, false, "n>p", "[n]"},
+		"folders of earlier restores":          {replace, false, "p>o o>m m", "[p o m]"},
+		"a new disk":                           {replace, false, "", "choices [[p]] or a copy"},
+		"a new disk and an ID":                 {naming("0123456789abcdef", "01234567"), false, "", "[01234567]"},
+		"staging without an ID":                {replace, false, "s>r", "choices [[s] [s r] [p]] or a copy"},
+		"staging on a machine of production":   {replace, false, "s p", "choices [[s] [p]] or a copy"},
+		"staging with its ID":                  {naming("s"), false, "s>p p", "[s]"},
+		"a copy":                               {asCopy, false, "s", "[]"},
+		"a copy in step 2":                     {asCopy, false, "p", "choices [[p]]"},
+		"a copy on a removed machine":          {lifecycle.Purpose{Copy: true}, false, "p", "[]"},
+		"a recovery":                           {replace, true, "p>o s", "[p]"},
+		"going back to the old data":           {replace, true, "p n>p", "[p n]"},
+		"a recovery after a mistake":           {naming("x", "p"), true, "p>o", "[x p]"},
+		"a recovery without its own cluster":   {naming("s"), true, "p s", "choices [[p s]] or a copy"},
+		"a clone with the original's settings": {asCopy, true, "p", "choices [[p]]"},
 	} {
-		set, err := c.purpose.Resolve(lifecycle.Origin{Source: "p", IsOwn: c.isOwn, Here: c.here})
+		origin := lifecycle.Origin{Source: "p", IsOwn: c.isOwn}
+		for resident := range strings.FieldsSeq(c.here) {
+			ids := strings.Split(resident, ">")
+			origin.Here = append(origin.Here, lifecycle.Resident{ID: ids[0], Replaces: ids[1:]})
+		}
+		set, err := c.purpose.Resolve(origin)
 		got := fmt.Sprint(set)
 		if doubt, ok := errors.AsType[*lifecycle.PurposeError](err); ok {
-			got = fmt.Sprint("choices ", doubt.Choices)
+			got = fmt.Sprint("choices ", doubt.Choices, map[bool]string{true: " or a copy"}[doubt.MayCopy])
 		}
 		if got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
@@ -53,11 +59,12 @@ func TestReplacedClustersAreLimited(t *testing.T) {
 	for i := range lifecycle.ReplacesMax + 1 {
 		ids = append(ids, fmt.Sprint(i))
 	}
-	if _, err := (lifecycle.Purpose{Replace: true, IDs: ids}).Resolve(lifecycle.Origin{Source: "p"}); err == nil || !strings.Contains(err.Error(), "the limit is 64") {
+	origin := lifecycle.Origin{Source: "p", Here: []lifecycle.Resident{{ID: "p", Replaces: ids[:lifecycle.ReplacesMax]}}}
+	if _, err := (lifecycle.Purpose{Replace: true, IDs: ids}).Resolve(origin); err == nil || !strings.Contains(err.Error(), "the limit is 64") {
 		t.Errorf("naming %d clusters: %v", len(ids), err)
 	}
-	set, err := lifecycle.Purpose{Replace: true}.Resolve(lifecycle.Origin{Source: "p", Here: map[string][]string{"p": ids[:lifecycle.ReplacesMax]}})
-	if err != nil || len(set) != lifecycle.ReplacesMax || set[0] != "p" || set[len(set)-1] != "62" {
-		t.Errorf("the oldest cluster should be dropped from %v: %v", set, err)
+	_, err := lifecycle.Purpose{}.Resolve(origin)
+	if doubt, ok := errors.AsType[*lifecycle.PurposeError](err); !ok || len(doubt.Choices[1]) != lifecycle.ReplacesMax || doubt.Choices[1][0] != "p" {
+		t.Errorf("the longest offer should begin with p, and respect the limit: %#v", err)
 	}
 }

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,7 +9,6 @@ import (
 
 	"tally/cluster/internal/message"
 	"tally/counter"
-	"tally/fsm"
 	"tally/internal/replication/peer"
 )
 
@@ -48,13 +48,9 @@ func (s *State) Replaces(clusterID string) bool {
 	return slices.Contains(s.Record.Replaces, Short(clusterID))
 }
 
-// Claim returns what this node tells a node of another cluster. other is "" while that cluster is unknown.
-func (s *State) Claim(other string) peer.Claim {
-	claim := peer.Claim{Replaces: strings.Join(s.Record.Replaces, ","), New: s.isNew, Idle: s.isIdle, Index: s.index}
-	if !s.isNew && s.Replaces(other) { // an old node that returns may still run 0.24.0
-		claim.Target, claim.Evidence = fsm.ClusterTag(other), peer.EvidenceProven
-	}
-	return claim
+// Claim returns what this node tells a node of another cluster.
+func (s *State) Claim() peer.Claim {
+	return peer.Claim{Replaces: strings.Join(s.Record.Replaces, ","), Exact: s.Record.Exact, New: s.isNew, Idle: s.isIdle, Index: s.index}
 }
 
 // hasPlaceholder reports whether this node still has the configuration of its restore. A restore leaves
@@ -76,6 +72,7 @@ func (d *decision) checkOtherClusters() {
 		if len(record.Replaces) == 0 && len(a.Info.Replaces) <= ReplacesMax {
 			record.Replaces = a.Info.Replaces
 		}
+		record.Exact = record.Exact || a.Info.ReplacesExact
 		d.stop(a.Info.ReplacedBy)
 	}
 	for _, a := range slices.Concat(d.Hellos, d.Calls) {
@@ -85,7 +82,7 @@ func (d *decision) checkOtherClusters() {
 	}
 	switch {
 	case record.Stopped != nil:
-		reason, detail := explainStop(d.ID, *record.Stopped)
+		reason, detail := d.explainStop(*record.Stopped)
 		d.become(Stopped, reason, detail)
 	case !d.isNewlyRestored():
 	case d.Complete && d.Now.Sub(d.Started) >= d.Deadlines.Scale(firstCheck) && !d.next.Refuses():
@@ -100,8 +97,9 @@ func (d *decision) meet(a Answer) {
 	claim, isReplaced := a.Hello.Claim, d.next.Replaces(a.Hello.ClusterID)
 	replaces := strings.Split(claim.Replaces, ",")
 	mayServe := a.Contact != Calls && !claim.Idle // a call carries no claim
+	isSibling := !isReplaced && slices.ContainsFunc(replaces, d.next.Replaces)
 	// A rival takes this node for one of its members, or takes the place of the same cluster.
-	isRival := !isReplaced && (a.Contact == Calls || mayServe && slices.ContainsFunc(replaces, d.next.Replaces))
+	isRival := !isReplaced && a.Contact == Calls || isSibling && mayServe
 	isInTheWay := !isReplaced && a.Contact == Answers &&
 		(slices.Contains(d.otherMembers(), a.Address) || d.isOnlyMember() && slices.Contains(d.listed(), a.Address))
 	other := message.Stop{Cluster: Short(a.Hello.ClusterID), Node: a.Hello.NodeID, Address: a.Address}
@@ -112,11 +110,24 @@ func (d *decision) meet(a Answer) {
 	case d.isNewlyRestored() && (isRival || isReplaced && mayServe):
 		other.Cause = message.StopRefused
 		d.stop(&other)
+	case isSibling && !claim.New && d.isEarlierThan(a.Hello):
+		other.Cause = message.StopReplaced
+		d.stop(&other)
 	case isRival || isInTheWay:
 		d.next.conflictAt = d.Now
 		d.next.Conflict = fmt.Sprintf("%s at %s belongs to cluster %s, which may serve the same clients as cluster %s",
 			other.Node, other.Address, other.Cluster, Short(d.ClusterID))
 	}
+}
+
+// isEarlierThan reports whether this cluster has begun before another one that replaces the same cluster. A
+// restored log begins at the time in microseconds, and grows more slowly than that time, so the later cluster
+// keeps the higher index. If a clock was wrong, the indexes and the IDs still choose one of the two.
+func (d *decision) isEarlierThan(other peer.Hello) bool {
+	if !other.Claim.Exact && !d.next.Record.Exact { // both may have inherited the ID, and an upgrade stops neither
+		return false
+	}
+	return cmp.Or(cmp.Compare(d.LastIndex, other.Claim.Index), cmp.Compare(d.ClusterID, other.ClusterID)) < 0
 }
 
 // stop records why the node never serves again, unless it already has a reason. why may be nil.
@@ -126,27 +137,36 @@ func (d *decision) stop(why *message.Stop) {
 	}
 }
 
-func explainStop(id string, stop message.Stop) (counter.Reason, string) {
+func (d *decision) explainStop(stop message.Stop) (counter.Reason, string) {
+	recovery := func(others ...string) string {
+		return fmt.Sprintf(`"tally recover --replace=%s"`, strings.Join(offer([]string{Short(d.ClusterID)}, others, d.next.Record.Replaces), ","))
+	}
 	switch stop.Cause {
 	case message.StopUndeclared:
-		return counter.ReasonOldCluster, id + ` will not serve, because an earlier release has restored it, and it has never served; ` +
-			`stop it, and run "tally recover" for it with --replace=ID, where ID is the old cluster's, or with --copy`
+		return counter.ReasonOldCluster, fmt.Sprintf(`%s will not serve, because an earlier release has restored it, and it has never served; `+
+			`stop it, and run %s for it; if nodes of the old cluster can return, add that cluster's ID to the list`, d.ID, recovery())
 	case message.StopRefused:
 		return counter.ReasonOldCluster, fmt.Sprintf(`%s was restored or recovered, and will not serve, because %s at %s was running in cluster %s at its first start; `+
 			`if that cluster serves and you want to keep it, stop %[1]s and run "tally set-aside" for it; `+
-			`to replace that cluster, or if you have restored several nodes and none serves, stop the old nodes and run "tally set-aside" for each, then stop %[1]s, run "tally recover --replace=%[4]s" for it, and start all nodes`,
-			id, stop.Node, stop.Address, stop.Cluster)
+			`to replace that cluster, or if you have restored several nodes and none serves, stop the old nodes and run "tally set-aside" for each, then stop %[1]s, run %[5]s for it, and start all nodes; `+
+			`if that cluster is unrelated, and this machine was one of its members, remove that member with "tally remove", then stop %[1]s, run %[6]s for it, and start it`,
+			d.ID, stop.Node, stop.Address, stop.Cluster, recovery(stop.Cluster), recovery())
 	}
 	return counter.ReasonReplaced, fmt.Sprintf(`%s serves no clients, because a restore or recovery has replaced its cluster with cluster %s of %s at %s; `+
 		`to keep the new cluster, stop %[1]s and the other old nodes, and run "tally set-aside" for each; `+
-		`to keep the old cluster, stop all nodes, set the new ones aside, and run "tally recover --replace=%[2]s" for the old node with the newest log; `+
-		`either way, the writes that only the other cluster has are lost`, id, stop.Cluster, stop.Node, stop.Address)
+		`to keep the old cluster, stop all nodes, set the new ones aside, and run %[5]s for the old node with the newest log; `+
+		`either way, the writes that only the other cluster has are lost`, d.ID, stop.Cluster, stop.Node, stop.Address, recovery(stop.Cluster))
 }
 
-// successors returns the answers of the nodes whose cluster replaces one that was set aside here. If there
-// are any, an empty node joins no other, because an outdated address may lead to a copy.
+// successors returns the answers of the nodes whose cluster replaces one that was set aside here, or the same
+// cluster as one of those. If there are any, an empty node joins no other, because an outdated address may
+// lead to a copy.
 func (d *decision) successors() []Answer {
+	var replaced []string
+	for _, r := range d.SetAsideClusters {
+		replaced = append(append(replaced, r.ID), r.Replaces...)
+	}
 	return slices.DeleteFunc(slices.Clone(d.Statuses), func(a Answer) bool {
-		return !slices.ContainsFunc(a.Info.Replaces, func(id string) bool { return slices.Contains(d.SetAsideClusters, id) })
+		return !slices.ContainsFunc(a.Info.Replaces, func(id string) bool { return slices.Contains(replaced, id) })
 	})
 }

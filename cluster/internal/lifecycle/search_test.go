@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"tally/internal/testkit/need"
 )
@@ -35,6 +36,7 @@ func (l *eventList) add(name string, applies func(w *world) bool, apply func(w *
 func allEvents() (l eventList) {
 	l.add("wait", func(*world) bool { return true }, func(w *world) { w.wait(4) })
 	l.add("heal", func(w *world) bool { return w.cut != [machineCount]machineSet{} }, func(w *world) { w.cut = [machineCount]machineSet{} })
+	l.add("the clock is behind", func(w *world) bool { return w.behind == 0 && w.clusters > production }, func(w *world) { w.behind = time.Hour })
 	for i := range machineCount {
 		l.addCommands(i)
 		l.addFaults(i)
@@ -43,7 +45,8 @@ func allEvents() (l eventList) {
 	return l
 }
 
-// addCommands adds what the operator can type on a machine, with the right flag or a wrong one.
+// addCommands adds what the operator can type on a machine, with the right flag or a wrong one. FIRST is the ID
+// of the first cluster, from which the backup comes, and OWN that of the machine's data.
 func (l *eventList) addCommands(i int) {
 	name := fmt.Sprint(" n", i+1)
 	isFree := func(w *world) bool { // its address
@@ -53,7 +56,10 @@ func (l *eventList) addCommands(i int) {
 	l.add("start"+name, isFree, func(w *world) { w.start(i) })
 	l.add("set aside"+name, hasData, func(w *world) { w.setAside(i) })
 	l.add("restore"+name+" --replace", isFree, func(w *world) { w.restore(i, asReplace) })
-	l.add("restore"+name+" --replace=ID", isFree, func(w *world) { w.restore(i, asProduction) })
+	l.add("restore"+name+" --replace=FIRST", isFree, func(w *world) { w.restore(i, naming(short(production))) })
+	isLater := func(w *world) bool { return hasData(w) && w.machines[i].cluster != production }
+	l.add("restore"+name+" --replace=OWN", isLater, func(w *world) { w.restore(i, naming(short(w.machines[i].cluster))) })
+	l.add("recover"+name+" --replace=FIRST", isLater, func(w *world) { w.recover(i, naming(short(production))) })
 	l.add("restore"+name+" --copy", isFree, func(w *world) { w.restore(i, asCopy) })
 	l.add("recover"+name+" --replace", hasData, func(w *world) { w.recover(i, asReplace) })
 	l.add("recover"+name+" --copy", func(w *world) bool { return hasData(w) && w.machines[i].listed == nil }, func(w *world) { w.recover(i, asCopy) })
@@ -125,9 +131,12 @@ const (
 	lostHaveReturned = "stop n2, stop n3, recover n1 --replace, wait, start n2, start n3"
 	partition        = "isolate n1, restore n1 --replace, wait"
 	restoredEarlier  = "set aside n2, set aside n3, restore n1 --replace, start n2, start n3, wait"
+	recoveredEarlier = "set aside n2, set aside n3, recover n1 --replace, start n2, start n3, wait, wait"
+	olderBackup      = recoveredEarlier + ", stop n2, stop n3, new disk n1, restore n1 --replace=FIRST, wait, start n2"
+	wrongClock       = recoveredEarlier + ", the clock is behind, stop n2, stop n3, new disk n1, restore n1 --replace=FIRST, wait, start n2"
 	staging          = "restore n4 --copy, wait"
 	trial            = "start n4, wait"
-	mistakenTest     = "restore n4 --replace=ID, wait"
+	mistakenTest     = "restore n4 --replace=FIRST, wait"
 	outdated         = "replace n3 with n4, restore n3 --copy, wait"
 	stepThree        = outdated + ", set aside n2, set aside n4, restore n1 --replace"
 	allDisksLost     = "new disk n1, new disk n2, new disk n3, start n2, start n3"
@@ -135,6 +144,7 @@ const (
 
 var situations = []string{
 	healthy, firstCheck, lostMayReturn, lostHaveReturned, partition, restoredEarlier, staging, trial, mistakenTest, outdated, stepThree, allDisksLost,
+	olderBackup, wrongClock,
 }
 
 // calmAfter is the number of seconds after a start in which the clusters must have found each other. A restored
@@ -240,7 +250,7 @@ func TestSearch(t *testing.T) {
 
 // Only the deepest search reaches the sequence that needs all of calmAfter.
 func TestSlowestReplacement(t *testing.T) {
-	const events = "restore n4 --replace=ID, crash before a save n4, n3 moves to the cluster of n4"
+	const events = "restore n4 --replace=FIRST, crash before a save n4, n3 moves to the cluster of n4"
 	for _, layout := range layouts {
 		if problem := newSearch().run(layout, events, noBug, 0); problem != "" {
 			t.Errorf("%s: %s", layout, problem)
@@ -263,6 +273,8 @@ const (
 	noBug bug = iota
 	copiesClaim
 	claimsNothing
+	claimsNoIndex
+	inheritsIDs
 	forgetsStops
 	actsBeforeItSaves
 	reportsNothing
@@ -273,6 +285,8 @@ func TestSearchFindsPlantedBugs(t *testing.T) {
 	for planted, c := range map[bug]struct{ situation, problem string }{
 		copiesClaim:       {staging, "a cluster stops that nobody has replaced"},
 		claimsNothing:     {lostMayReturn, "a replaced cluster continues"},
+		claimsNoIndex:     {olderBackup, "a replaced cluster continues"},
+		inheritsIDs:       {mistakenTest, "the command replaces other clusters"},
 		forgetsStops:      {lostHaveReturned, "a stop is not final"},
 		actsBeforeItSaves: {partition + ", crash before a save n2", "a stop is not final"},
 		reportsNothing:    {staging + ", stop n3", "two clusters serve without a report"},

@@ -25,6 +25,8 @@ type Record struct {
 	Joining bool `json:"joining,omitempty"`
 	// Replaces has the short IDs of the clusters that the operator has declared replaced by this one.
 	Replaces []string `json:"replaces,omitempty"`
+	// Exact means that the operator has chosen each of these IDs. Release 0.25.0 has added inherited ones.
+	Exact bool `json:"exact,omitempty"`
 	// Served means that a restored node has passed its first check.
 	Served bool `json:"served,omitempty"`
 	// Stopped is set once. No decision clears it.

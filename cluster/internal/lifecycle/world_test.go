@@ -24,13 +24,8 @@ const (
 	production   = 1 // the number of the first cluster
 )
 
-type (
-	// clusterSet and machineSet have one bit for each number.
-	clusterSet uint32
-	machineSet uint8
-)
-
-func (s clusterSet) has(cluster int) bool { return s&(1<<cluster) != 0 }
+// machineSet has one bit for each machine.
+type machineSet uint8
 
 // raftLog is what a node has of its cluster's log.
 type raftLog struct {
@@ -41,17 +36,11 @@ type raftLog struct {
 	admitted []string // the incarnations of the present members
 }
 
-// folder is data that was set aside.
-type folder struct {
-	cluster  int
-	replaces []string
-}
-
 type disk struct {
 	raftLog
 	id, incarnation string
 	record          *lifecycle.Record
-	folders         []folder // in "old"
+	folders         []lifecycle.Resident // in "old", the newest first
 	setAside        bool
 }
 
@@ -80,7 +69,8 @@ type world struct {
 	machines [machineCount]machine
 	cut      [machineCount]machineSet
 	now      time.Time
-	layout   string // of production
+	layout   string        // of production
+	behind   time.Duration // the error of the clock that restores and recoveries read
 	clusters int
 	serial   int
 	bug      bug
@@ -204,10 +194,8 @@ func (w *world) facts(i int) lifecycle.Facts {
 			f.Reachable = append(f.Reachable, w.machines[k].address)
 		}
 	}
-	for _, old := range m.folders {
-		if f.SetAside && w.bug != joinsAnyCluster {
-			f.SetAsideClusters = append(f.SetAsideClusters, short(old.cluster))
-		}
+	if f.SetAside && w.bug != joinsAnyCluster {
+		f.SetAsideClusters = m.folders
 	}
 	return f
 }
@@ -284,7 +272,7 @@ func (w *world) exchange(i int) {
 		switch k := w.dial(i, string(server.Address)); {
 		case k < 0 || k == i:
 		case w.reaches(i, k):
-			info := message.NodeInfo{Replaces: m.state.Record.Replaces}
+			info := message.NodeInfo{Replaces: m.state.Record.Replaces, ReplacesExact: m.state.Record.Exact}
 			if stop := m.state.Record.Stopped; stop != nil && stop.Cause == message.StopReplaced {
 				info.ReplacedBy = stop
 			}
@@ -315,12 +303,14 @@ func (w *world) connect(i, k int) error {
 
 func (w *world) claim(i, k int) peer.Claim {
 	m := &w.machines[i]
-	claim := m.state.Claim("")
+	claim := m.state.Claim()
 	switch {
 	case w.bug == copiesClaim && m.cluster > production:
 		claim.Replaces += "," + short(w.machines[k].cluster)
 	case w.bug == claimsNothing:
 		claim.Replaces = ""
+	case w.bug == claimsNoIndex:
+		claim.Index = 0
 	}
 	return claim
 }

@@ -56,6 +56,7 @@ type Life struct {
 
 	firstLook context.Context
 	looked    context.CancelFunc
+	setAside  []lifecycle.Resident // read once, because the folders are filled only while no node runs
 
 	// Only Run uses these.
 	facts    lifecycle.Facts
@@ -67,6 +68,9 @@ type Life struct {
 func (l *Life) Begin() error {
 	l.firstLook, l.looked = context.WithTimeout(l.Raft.Tasks.Ctx, l.Raft.Deadlines.Scale(firstLookMax))
 	l.facts = lifecycle.Facts{Intent: l.Intent}
+	if len(l.Raft.Servers()) == 0 {
+		l.setAside = SetAsideClusters(l.Storage.Folders())
+	}
 	l.observe()
 	record, err := beginRecord(l.Storage, l.facts)
 	if err != nil {
@@ -93,7 +97,7 @@ func (l *Life) Called(call lifecycle.Answer) {
 // Claim is peer.Config.Claim.
 func (l *Life) Claim(asker peer.Hello) peer.Claim {
 	l.Called(lifecycle.Answer{Address: asker.PeerAddr, Hello: asker, Contact: lifecycle.Asks})
-	return l.Members.Life.Load().Claim(asker.ClusterID)
+	return l.Members.Life.Load().Claim()
 }
 
 // Run works until ctx ends.
@@ -148,16 +152,12 @@ func (l *Life) round(ctx context.Context) error {
 	return l.pause(ctx)
 }
 
-// askHello asks for the hello at an address, and makes this node's claim there. It repeats the claim to a
-// replaced node in the form that 0.24.0 understands, which names that node's cluster.
+// askHello asks for the hello at an address, and makes this node's claim there.
 func (l *Life) askHello(ctx context.Context, address string, answers chan<- lifecycle.Answer) {
 	ctx, cancel := context.WithTimeout(ctx, l.Raft.Deadlines.Dial())
 	defer cancel()
 	a := lifecycle.Answer{Address: address}
-	a.Hello, a.Err = l.Port.IdentifyWith(ctx, address, l.Members.Life.Load().Claim(""))
-	if claim := l.Members.Life.Load().Claim(a.Hello.ClusterID); claim.Evidence > 0 {
-		_, _ = l.Port.IdentifyWith(ctx, address, claim) // the next round repeats it
-	}
+	a.Hello, a.Err = l.Port.IdentifyWith(ctx, address, l.Members.Life.Load().Claim())
 	answers <- a
 }
 
@@ -242,7 +242,7 @@ func (l *Life) observe() {
 	}
 	local.SetAside = len(local.Servers) == 0 && l.Storage.IsSetAside()
 	if local.SetAside {
-		local.SetAsideClusters = l.Storage.FormerClusters()
+		local.SetAsideClusters = l.setAside
 	}
 	if l.Peers != nil && local.Leader == "" {
 		local.LastTerm = l.Raft.LastTerm()

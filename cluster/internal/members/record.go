@@ -16,12 +16,11 @@ import (
 // The keys in the stable store. A new format needs a new number.
 var (
 	recordKey        = []byte("Lifecycle2") // a lifecycle.Record
-	earlierRecordKey = []byte("Lifecycle1") // an earlierRecord
+	earlierRecordKey = []byte("Lifecycle1") // up to 0.25.0: an earlierRecord
 	joiningKey       = []byte("Joining")    // up to 0.23.0: 1 for lifecycle.Record.Joining
 )
 
-// earlierRecord is the part of the record of 0.24.0 that means the same as today. It is also written, because
-// after a rollback, that release would otherwise infer from addresses and folders which clusters to stop.
+// earlierRecord is the part of the record of 0.24.0 that means the same as today.
 type earlierRecord struct {
 	Joining   bool     `json:"joining,omitempty"`
 	WaitEnded bool     `json:"waitEnded,omitempty"`
@@ -51,12 +50,7 @@ func ReadRecord(stable raft.StableStore) (record lifecycle.Record, found bool, e
 
 // SaveRecord stores a record durably.
 func SaveRecord(stable raft.StableStore, record lifecycle.Record) error {
-	earlier := earlierRecord{Joining: record.Joining, WaitEnded: record.Served, Foreign: record.Foreign}
-	err := stable.Set(earlierRecordKey, message.ToJSON(earlier))
-	if err == nil {
-		err = stable.Set(recordKey, message.ToJSON(record))
-	}
-	if err != nil {
+	if err := stable.Set(recordKey, message.ToJSON(record)); err != nil {
 		return fmt.Errorf("cannot save %s in the stable store: %w", recordKey, err)
 	}
 	return nil
@@ -73,7 +67,7 @@ func beginRecord(store *storage.Store, facts lifecycle.Facts) (lifecycle.Record,
 	switch {
 	case err != nil:
 		return record, err
-	case found && earlier.WaitEnded && !record.Served: // 0.24.0 has ended the wait, after a rollback
+	case found && earlier.WaitEnded && !record.Served: // 0.24.0 has ended the wait, after a rollback from 0.25.0
 		record = record.WithServed()
 	case found:
 		return record, nil
@@ -132,16 +126,12 @@ func hasWrites(store *storage.Store) (bool, error) {
 	return false, nil
 }
 
-// SetAsideClusters returns the short ID of each cluster whose data lies set aside in a data directory, with
-// the clusters that it replaces.
-func SetAsideClusters(dir string) map[string][]string {
-	clusters := map[string][]string{}
-	for id, data := range storage.ReadSetAside(dir, recordKey) {
+// SetAsideClusters returns the clusters whose data lies in the folders, the newest first.
+func SetAsideClusters(folders storage.Folders) (clusters []lifecycle.Resident) {
+	for id, data := range folders(recordKey) {
 		var record lifecycle.Record
 		_ = json.Unmarshal(data, &record) // without a readable record, it replaces none
-		if len(record.Replaces) >= len(clusters[id]) {
-			clusters[id] = record.Replaces
-		}
+		clusters = append(clusters, lifecycle.Resident{ID: id, Replaces: record.Replaces})
 	}
 	return clusters
 }

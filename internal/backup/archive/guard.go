@@ -3,6 +3,7 @@ package archive
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,15 +40,29 @@ func (w *Writer) RefuseBootstrap(ctx context.Context) string {
 		w.guard.refusal = fmt.Sprintf("cannot see whether %s has the archive of an earlier cluster (%v); correct the settings, or start without --backup-to", location, err)
 	} else if restorable {
 		w.guard.refusal = fmt.Sprintf(`this node is empty, but %[1]s has the archive of an earlier cluster (%[2]s); `+
-			`to get its data back, stop the nodes and run "tally restore %[1]s --replace --node-id ID --data-dir DIR" on one of them, `+
+			`to get its data back, stop the nodes and run %[3]s on one of them, `+
 			`or with --peers add --restore-from %[1]s; `+
-			`to start anew, give --backup-to another prefix or directory`, location, strings.Join(names, ", "))
+			`to start anew, give --backup-to another prefix or directory`, location, strings.Join(names, ", "), restoreAdvice(location, names))
 	} else if len(names) > 0 {
 		w.guard.refusal = fmt.Sprintf(`this node is empty, and %s has the folders of an earlier cluster (%s), but no backup in them; `+
 			`if a versioned bucket still has the deleted objects, remove their delete markers; `+
 			`to start anew, give --backup-to another prefix or directory`, location, strings.Join(names, ", "))
 	}
 	return w.guard.refusal
+}
+
+// restoreAdvice returns the command that restores the archive on an empty disk, which does not show what to
+// replace. Each series is named after a cluster that has used this archive, so the command names them all.
+func restoreAdvice(location string, series []string) string {
+	var ids []string
+	for _, name := range series {
+		ids = append(ids, fmt.Sprintf("%.8s", name))
+	}
+	flags := fmt.Sprintf("--replace=%s --node-id ID --data-dir DIR", strings.Join(slices.Compact(ids), ","))
+	if len(series) > 1 {
+		return fmt.Sprintf(`"tally restore %s/SERIES %s" for the series that you want`, strings.TrimSuffix(location, "/"), flags)
+	}
+	return fmt.Sprintf(`"tally restore %s %s"`, location, flags)
 }
 
 // hasObjects reports whether any of the folders has an object. Some services keep listing a folder

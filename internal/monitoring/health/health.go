@@ -140,6 +140,9 @@ func (f Figures) quorum() int { return f.Voters/2 + 1 }
 // Summary says in one sentence who leads, and how many voters answer. It promises no spare voter if
 // the findings show that one which answers may be of no use.
 func Summary(cluster counter.Cluster, findings []counter.Finding) string {
+	if IsStopped(cluster) {
+		return fmt.Sprintf("cluster %.8s of %s is stopped", cluster.ClusterID, cluster.Node)
+	}
 	text, f := "no leader", Count(cluster)
 	if cluster.Leader != nil {
 		text = fmt.Sprintf("%s leads in term %d", cluster.Leader.ID, cluster.Term)

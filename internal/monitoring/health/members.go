@@ -34,7 +34,7 @@ func (j *judge) clusters() {
 	for _, view := range slices.Concat([]View{{Cluster: j.Cluster}}, j.Views) {
 		if code := otherClusterCode(view.Cluster); code != "" {
 			text, next, _ := strings.Cut(view.Cluster.NotReady, "; ")
-			j.critical(code, text, next)
+			j.critical(code, fmt.Sprintf("%s, so its own cluster %.8s is stopped", text, view.Cluster.ClusterID), next)
 			return
 		}
 	}
@@ -49,6 +49,10 @@ func (j *judge) clusters() {
 		j.critical("different_clusters", text, CompareClusters)
 	}
 }
+
+// IsStopped reports whether the node that has answered serves no clients until an operator acts, even if
+// its cluster has a leader.
+func IsStopped(cluster counter.Cluster) bool { return otherClusterCode(cluster) != "" }
 
 // otherClusterCode returns the code of the finding for a node that serves no clients because of another
 // cluster, or "".
@@ -76,7 +80,7 @@ func (j *judge) tooOld() string {
 // members judges the quorum, and then each member.
 func (j *judge) members() {
 	cluster := j.Cluster
-	if otherClusterCode(cluster) != "" {
+	if IsStopped(cluster) {
 		return // advice to start or repair the members of this cluster would be wrong
 	}
 	unlinked := j.links()

@@ -28,25 +28,24 @@ type Hello struct {
 // replaced. The zero value claims nothing.
 type Claim struct {
 	Replaces string // the short IDs of the clusters that the sender's replaces, with commas between them
+	Exact    bool   // the operator has chosen each of these IDs; release 0.25.0 has added inherited ones
 	New      bool   // the sender has never served, so Replaces stops no node yet
 	Idle     bool   // the sender is stopped, or its cluster has no leader
-
-	// Only nodes of 0.24.0 read these fields.
-	Index    uint64 // of the last log entry
-	Target   uint32 // the tag of the receiver's cluster, if the sender's replaces it
-	Evidence uint8  // EvidenceProven if Target is set
+	Index    uint64 // of the last log entry, which shows the later of two restored clusters
 }
-
-// EvidenceProven makes a node of 0.24.0 stop serving for as long as it receives the claim.
-const EvidenceProven = 2
 
 // The bits of a claim's flags.
 const (
 	claimNew = 1 << iota
 	claimIdle
+	claimExact
 )
 
-const claimBytes = 8 + 4 + 1
+// The size of the unused bytes in a claim, and of all that precedes its flags.
+const (
+	claimUnusedBytes = 5
+	claimBytes       = 8 + claimUnusedBytes
+)
 
 const (
 	// Protocol is the Hello.Protocol of this build.
@@ -91,12 +90,12 @@ type Progress struct {
 //
 // A byte with the protocol follows, and then a claim, unless they are zero:
 //
-//	+----------+-------+--------+--------------+---------------------+----------+
-//	| protocol | index | target | evidence     | flags               | replaces |
-//	| byte     | u64   | u32    | byte, 0 to 2 | byte: 1 new, 2 idle | s        |
-//	+----------+-------+--------+--------------+---------------------+----------+
+//	+----------+-------+---------+------------------------------+----------+
+//	| protocol | index | unused  | flags                        | replaces |
+//	| byte     | u64   | 5 bytes | byte: 1 new, 2 idle, 4 exact | s        |
+//	+----------+-------+---------+------------------------------+----------+
 //
-// The last two fields are left out if both are zero, as they always are from 0.24.0.
+// The last two fields are left out if both are zero.
 //
 // Numbers are big endian. The CRC covers everything before it. These layouts are the same at
 // every cluster level, so that all builds can refuse each other with a reason. A newer build may
@@ -197,13 +196,16 @@ func (h Hello) appendTo(dst []byte) []byte {
 }
 
 func (c Claim) appendTo(dst []byte) []byte {
-	dst = append(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(dst, c.Index), c.Target), c.Evidence)
+	dst = append(binary.BigEndian.AppendUint64(dst, c.Index), make([]byte, claimUnusedBytes)...)
 	var flags byte
 	if c.New {
 		flags |= claimNew
 	}
 	if c.Idle {
 		flags |= claimIdle
+	}
+	if c.Exact {
+		flags |= claimExact
 	}
 	if flags == 0 && c.Replaces == "" {
 		return dst
@@ -225,9 +227,11 @@ func decodeHello(body []byte) (Hello, error) {
 		h.Protocol = r.Byte()
 	}
 	if r.Remaining() >= claimBytes {
-		h.Claim = Claim{Index: r.Uint64(), Target: r.Uint32(), Evidence: r.Byte()}
+		h.Claim.Index = r.Uint64()
+		r.At += claimUnusedBytes
 		if flags, replaces := r.Byte(), r.ShortText(); r.Err == nil {
-			h.Claim.New, h.Claim.Idle, h.Claim.Replaces = flags&claimNew != 0, flags&claimIdle != 0, string(replaces)
+			h.Claim.New, h.Claim.Idle, h.Claim.Exact = flags&claimNew != 0, flags&claimIdle != 0, flags&claimExact != 0
+			h.Claim.Replaces = string(replaces)
 		}
 	}
 	return h, nil

@@ -97,7 +97,7 @@ func TestNodesAuthenticateEachOther(t *testing.T) {
 
 // A hello from another cluster can stop a node's service, so it counts only with a matching certificate.
 func TestOtherClustersNeedTheirCertificates(t *testing.T) {
-	claim := peer.Claim{Index: 1 << 50, Target: 7, Evidence: 1}
+	claim := peer.Claim{Index: 1 << 50, Replaces: "a"}
 	for _, test := range []struct {
 		name, caller, called string // the last two name certificates
 		calls                int32  // that n2 notices

@@ -18,7 +18,7 @@ func fullHello(t testing.TB) Hello {
 		NodeID: "n1", Incarnation: "7f3a", ClusterID: "c9",
 		PeerAddr: "10.0.0.1:9101", HTTPURL: "http://10.0.0.1:8101", HighestLevel: 3, Protocol: 7,
 		StartID: "5b", Starts: 4, Term: 5, Index: 6,
-		Claim: Claim{Index: 8, Target: 9, Evidence: 1},
+		Claim: Claim{Index: 8},
 	}
 	v := reflect.ValueOf(h)
 	for i := range v.NumField() {
@@ -49,15 +49,19 @@ const goldenHello = "544c5970" + "01" + "02" + "0050" +
 
 func TestClaimWithReplacedClustersKeepsItsBytes(t *testing.T) {
 	older := fullHello(t)
-	for flags, claim := range []Claim{{}, {New: true}, {Idle: true}, {New: true, Idle: true}} {
+	for flags, claim := range []Claim{{}, {New: true}, {Idle: true}, {New: true, Idle: true}, {Exact: true}} {
 		h := older
-		h.Claim.New, h.Claim.Idle, h.Claim.Replaces = claim.New, claim.Idle, "a,b"
+		h.Claim.New, h.Claim.Idle, h.Claim.Exact, h.Claim.Replaces = claim.New, claim.Idle, claim.Exact, "a,b"
 		data := h.appendTo(nil)
 		if want := append(older.appendTo(nil), byte(flags), 0, 3, 'a', ',', 'b'); !bytes.Equal(data, want) {
 			t.Errorf("bytes\n%x, want\n%x", data, want)
 		}
 		if got, err := decodeHello(data); err != nil || got != h {
 			t.Errorf("read %+v, error %v", got, err)
+		}
+		copy(data[len(older.appendTo(nil))-claimUnusedBytes:], "\x01\x02\x03\x04\x02") // as 0.25.0 can send them
+		if got, err := decodeHello(data); err != nil || got != h {
+			t.Errorf("with other unused bytes, read %+v, error %v", got, err)
 		}
 	}
 }
@@ -76,7 +80,7 @@ func TestHelloKeepsItsBytes(t *testing.T) {
 	if got, want := withProtocol.appendTo(nil), append(older.appendTo(nil), 7); !bytes.Equal(got, want) {
 		t.Errorf("with a protocol\n%x, want\n%x", got, want)
 	}
-	if got, want := fullHello(t).appendTo(nil), append(withProtocol.appendTo(nil), 0, 0, 0, 0, 0, 0, 0, 8, 0, 0, 0, 9, 1); !bytes.Equal(got, want) {
+	if got, want := fullHello(t).appendTo(nil), append(withProtocol.appendTo(nil), 0, 0, 0, 0, 0, 0, 0, 8, 0, 0, 0, 0, 0); !bytes.Equal(got, want) {
 		t.Errorf("with a claim\n%x, want\n%x", got, want)
 	}
 }

@@ -420,8 +420,8 @@ func (d *directory) backing() Backing {
 		FreeBytes: func() (uint64, error) { return freeBytes(d.path) },
 		Close:     d.close,
 
-		IsSetAside:     func() bool { return isSetAside(d.path) },
-		FormerClusters: func() []string { return formerClusters(d.path) },
+		IsSetAside: func() bool { return isSetAside(d.path) },
+		Folders:    FoldersIn(d.path),
 
 		directory: d,
 	}

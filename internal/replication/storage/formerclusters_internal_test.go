@@ -26,7 +26,10 @@ func wantFormerClusters(t *testing.T, config Config, want ...string) {
 	t.Helper()
 	store, err := Open(config)
 	must(t, err)
-	got := slices.Compact(slices.Sorted(slices.Values(store.FormerClusters())))
+	var got []string
+	for cluster := range store.Folders()(nil) {
+		got = append(got, cluster)
+	}
 	must(t, store.Close())
 	if !slices.Equal(got, want) {
 		t.Errorf("the former clusters are %q, want %q", got, want)
@@ -42,11 +45,11 @@ func TestFormerClustersAreThoseThatWereSetAside(t *testing.T) {
 	first := setAsideCluster(t, config, "00a1b2c3d4e5f60718293a4b5c6d7e8f")
 	wantFormerClusters(t, config, "00a1b2c3")
 	second := setAsideCluster(t, config, "ffeeddccbbaa99887766554433221100")
-	wantFormerClusters(t, config, "00a1b2c3", "ffeeddcc")
+	wantFormerClusters(t, config, "ffeeddcc", "00a1b2c3")
 
 	// A folder receives a number if its name is already used.
 	must(t, os.Rename(second, second+"-2"))
-	wantFormerClusters(t, config, "00a1b2c3", "ffeeddcc")
+	wantFormerClusters(t, config, "ffeeddcc", "00a1b2c3")
 	must(t, os.RemoveAll(first))
 	wantFormerClusters(t, config, "ffeeddcc")
 }
@@ -56,6 +59,7 @@ func TestOtherFoldersNameNoFormerCluster(t *testing.T) {
 	config := usedDirectory(t)
 	for _, name := range []string{"00a1b2c3", "copy-cluster-00a1b2c", "copy-cluster-00a1b2c3d", "copy-cluster-original"} {
 		must(t, os.MkdirAll(filepath.Join(config.Dir, setAsideDir, name), 0o700))
+		must(t, os.WriteFile(filepath.Join(config.Dir, setAsideDir, name, identityFile), nil, 0o600))
 	}
 	wantFormerClusters(t, config)
 }

@@ -91,49 +91,35 @@ func CheckSetAside(dir string) (err error) {
 // removed since. It reads the disk.
 func (s *Store) IsSetAside() bool { return s.backing.IsSetAside != nil && s.backing.IsSetAside() }
 
-// FormerClusters returns the first 8 characters of the ID of each cluster whose data SetAside has moved in
-// this data directory. It reads the disk.
-func (s *Store) FormerClusters() []string {
-	if s.backing.FormerClusters == nil {
-		return nil
+// Folders reads the folders that SetAside has filled, the newest first. For each, it yields the first 8
+// characters of the cluster's ID, and the value of a key in the stable store, or nil if that cannot be read.
+type Folders func(key []byte) iter.Seq2[string, []byte]
+
+// Folders returns the folders in the store's data directory.
+func (s *Store) Folders() Folders {
+	if s.backing.Folders == nil {
+		return func([]byte) iter.Seq2[string, []byte] { return func(func(string, []byte) bool) {} }
 	}
-	return s.backing.FormerClusters()
+	return s.backing.Folders
 }
 
 // clusterInName finds what clusterSuffix has put into the name of a folder.
 var clusterInName = regexp.MustCompile(`-cluster-([0-9a-f]{8})\b`)
 
-// setAsideFolders yields the short ID of a cluster and the path for each folder that SetAside has filled in dir.
-func setAsideFolders(dir string) iter.Seq2[string, string] {
-	return func(yield func(cluster, path string) bool) {
-		folders, _ := os.ReadDir(filepath.Join(dir, setAsideDir)) // most directories have none
-		for _, folder := range folders {
-			match := clusterInName.FindStringSubmatch(folder.Name())
-			if match != nil && !yield(match[1], filepath.Join(dir, setAsideDir, folder.Name())) {
-				return
-			}
-		}
-	}
-}
-
-func formerClusters(dir string) (clusters []string) {
-	for cluster := range setAsideFolders(dir) {
-		clusters = append(clusters, cluster)
-	}
-	return clusters
-}
-
-// ReadSetAside yields the first 8 characters of a cluster's ID for each folder in which its data lies set
-// aside in dir. With it comes the value of a key in that data's stable store, or nil if it cannot be read.
-func ReadSetAside(dir string, key []byte) iter.Seq2[string, []byte] {
-	return func(yield func(cluster string, value []byte) bool) {
-		for cluster, path := range setAsideFolders(dir) {
-			if _, err := os.Lstat(filepath.Join(path, identityFile)); errors.Is(err, fs.ErrNotExist) {
-				continue // the data was moved back
-			}
-			value, _ := readStable(filepath.Join(path, stableFile), key) // corrupt data is set aside, too
-			if !yield(cluster, value) {
-				return
+// FoldersIn returns the folders in the data directory dir.
+func FoldersIn(dir string) Folders {
+	return func(key []byte) iter.Seq2[string, []byte] {
+		return func(yield func(cluster string, value []byte) bool) {
+			folders, _ := os.ReadDir(filepath.Join(dir, setAsideDir)) // most directories have none
+			for _, folder := range slices.Backward(folders) {         // their names begin with the time
+				path, match := filepath.Join(dir, setAsideDir, folder.Name()), clusterInName.FindStringSubmatch(folder.Name())
+				if _, err := os.Lstat(filepath.Join(path, identityFile)); match == nil || errors.Is(err, fs.ErrNotExist) {
+					continue // it has no cluster, or its data was moved back
+				}
+				value, _ := readStable(filepath.Join(path, stableFile), key) // corrupt data is set aside, too
+				if !yield(match[1], value) {
+					return
+				}
 			}
 		}
 	}

@@ -169,8 +169,8 @@ type Backing struct {
 	FreeBytes func() (uint64, error)
 	// IsSetAside reports whether SetAside has left its mark.
 	IsSetAside func() bool
-	// FormerClusters is Store.FormerClusters.
-	FormerClusters func() []string
+	// Folders is Store.Folders.
+	Folders Folders
 	// Close closes the stores.
 	Close func() error
 

@@ -183,7 +183,7 @@ func (n *Node) SetAside() *memdisk.Disk {
 	old := n.Disk()
 	n.Wipe()
 	n.Disk().SetAside.Store(true)
-	n.Disk().FormerClusters = old.SetAsideClusters()
+	n.Disk().Old = append([]*memdisk.Disk{old}, old.Old...)
 	return old
 }
 
@@ -204,76 +204,72 @@ func (n *Node) CopyOf(original *Node) {
 	n.disk = original.Disk().Copy()
 }
 
-// Recover crashes the node and converts its data into a new single-node cluster, like "tally
-// recover --replace" with the IDs of the clusters that were set aside on its disk, and of the others.
-func (n *Node) Recover(others ...string) cluster.Survivor {
+// Recover is TryRecover with --replace. It fails the test if the command would fail.
+func (n *Node) Recover() cluster.Survivor {
 	n.cluster.t.Helper()
-	return n.recover(cluster.Purpose{Replace: true, IDs: slices.Concat(n.Disk().FormerClusters, others)})
-}
-
-// RecoverCopy is Recover with --copy.
-func (n *Node) RecoverCopy() {
-	n.cluster.t.Helper()
-	n.recover(cluster.Purpose{Copy: true})
-}
-
-func (n *Node) recover(purpose cluster.Purpose) cluster.Survivor {
-	t := n.cluster.t
-	t.Helper()
-	id := n.MemberID()
-	n.Crash()
-	old, disk := n.Disk(), n.cluster.options.newDisk()
-	open := func(disk *memdisk.Disk) *storage.Store {
-		store, err := storage.Assemble(disk.Open(), storage.Config{NodeID: id, HighestLevel: uint8(fsm.HighestLevel), Fatal: func(err error) { t.Error(err) }})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return store
+	survivor, err := n.TryRecover(cluster.Purpose{Replace: true})
+	if err != nil {
+		n.cluster.t.Fatalf("cannot recover %s: %v", n.ID, err)
 	}
-	from, to := open(old), open(disk)
-	machine := fsm.NewMachine(fsm.Config{})
-	survivor, err := cluster.ReadSurvivor(from, machine)
-	replaces, doubt := cluster.ResolvePurpose(purpose, t.TempDir(), survivor.ClusterID, &survivor)
-	if err = errors.Join(err, doubt, cluster.BeginCluster(to, machine, cluster.Beginning{Replaces: replaces}), from.Close(), to.Close()); err != nil {
-		t.Fatalf("cannot recover %s: %v", n.ID, err)
-	}
-	disk.Kill()
-	disk.FormerClusters = old.FormerClusters
-	n.PutBack(disk)
 	return survivor
 }
 
-// Restore crashes the node and gives it the data of a backup, like "tally restore --replace" with the ID of
-// the backup's cluster. Unless its data was set aside before, the node is a new machine.
-func (n *Node) Restore(backup []byte) {
-	n.cluster.t.Helper()
-	n.restore(backup, true)
-}
-
-// RestoreCopy is Restore with --copy.
-func (n *Node) RestoreCopy(backup []byte) {
-	n.cluster.t.Helper()
-	n.restore(backup, false)
-}
-
-func (n *Node) restore(backup []byte, replaces bool) {
-	t := n.cluster.t
-	t.Helper()
+// TryRecover crashes the node and converts its data into a new single-node cluster, like "tally recover".
+// It does not check whether other members run.
+func (n *Node) TryRecover(purpose cluster.Purpose) (cluster.Survivor, error) {
 	n.Crash()
-	disk, machine := n.cluster.options.newDisk(), fsm.NewMachine(fsm.Config{})
-	disk.FormerClusters = n.Disk().FormerClusters
-	store, err := storage.Assemble(disk.Open(), storage.Config{NodeID: n.ID, HighestLevel: uint8(fsm.HighestLevel), Fatal: func(err error) { t.Error(err) }})
-	if err == nil {
-		err = machine.Restore(io.NopCloser(bytes.NewReader(backup)))
-		purpose := cluster.Purpose{Replace: replaces, Copy: !replaces, IDs: []string{machine.ClusterID()}}
-		set, doubt := cluster.ResolvePurpose(purpose, t.TempDir(), machine.ClusterID(), nil)
-		err = errors.Join(err, doubt, cluster.BeginCluster(store, machine, cluster.Beginning{Replaces: set}), store.Close())
-	}
+	id, machine := n.Disk().Identity().NodeID, fsm.NewMachine(fsm.Config{})
+	store, err := n.openDisk(n.Disk(), id)
 	if err != nil {
-		t.Fatalf("cannot restore %s: %v", n.ID, err)
+		return cluster.Survivor{}, err
 	}
+	survivor, err := cluster.ReadSurvivor(store, machine)
+	if err = errors.Join(err, store.Close()); err != nil {
+		return survivor, err
+	}
+	return survivor, n.beginCluster(id, machine, purpose, &survivor)
+}
+
+// TryRestore crashes the node and replaces its data with that of a backup, like "tally restore".
+func (n *Node) TryRestore(backup []byte, purpose cluster.Purpose) error {
+	n.Crash()
+	machine := fsm.NewMachine(fsm.Config{})
+	if err := machine.Restore(io.NopCloser(bytes.NewReader(backup))); err != nil {
+		return err
+	}
+	return n.beginCluster(n.Settings().NodeID, machine, purpose, nil)
+}
+
+func (n *Node) beginCluster(id string, machine *fsm.Machine, purpose cluster.Purpose, survivor *cluster.Survivor) error {
+	old, disk := n.Disk(), n.cluster.options.newDisk()
+	replaces, err := cluster.ResolvePurpose(purpose, old.Folders, machine.ClusterID(), survivor)
+	if err != nil {
+		return err
+	}
+	store, err := n.openDisk(disk, id)
+	if err != nil {
+		return err
+	}
+	err = errors.Join(cluster.BeginCluster(store, machine, cluster.Beginning{Replaces: replaces}), store.Close())
 	disk.Kill()
+	disk.Old = old.Old
 	n.PutBack(disk)
+	return err
+}
+
+func (n *Node) openDisk(disk *memdisk.Disk, id string) (*storage.Store, error) {
+	return storage.Assemble(disk.Open(), storage.Config{NodeID: id, HighestLevel: uint8(fsm.HighestLevel), Fatal: func(err error) { n.cluster.t.Error(err) }})
+}
+
+// Settings returns what the calls of Configure make of a configuration that has only the node's ID and address.
+func (n *Node) Settings() server.Config {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	config := server.Config{NodeID: n.ID, PeerAddr: n.ID + ":9101"}
+	for _, change := range n.configure {
+		change(&config)
+	}
+	return config
 }
 
 // Move changes the peer port from the next start on.

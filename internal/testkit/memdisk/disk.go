@@ -2,6 +2,7 @@ package memdisk
 
 import (
 	"bytes"
+	"iter"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -26,8 +27,8 @@ type Disk struct {
 
 	// SetAside imitates the mark that storage.SetAside leaves.
 	SetAside atomic.Bool
-	// FormerClusters imitates the folders of storage.SetAside. Set it only while no process has the disk open.
-	FormerClusters []string
+	// Old imitates the folders of storage.SetAside, the newest first. Set it only while no process has the disk open.
+	Old []*Disk
 
 	syncTime      time.Duration
 	stallEnd      time.Time
@@ -77,15 +78,25 @@ func (d *Disk) Copy() *Disk {
 	return c
 }
 
-// SetAsideClusters returns the FormerClusters of a directory from which this disk's data was set aside. No
-// process may have the disk open.
-func (d *Disk) SetAsideClusters() []string {
+// Identity returns the identity that the last process has left on the disk, or the zero value.
+func (d *Disk) Identity() storage.Identity {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if saved := d.image.identity.saved; saved != nil && saved.ClusterID != "" {
-		return append([]string{saved.ClusterID[:8]}, d.FormerClusters...)
+	if saved := d.image.identity.saved; saved != nil {
+		return cloneIdentity(*saved)
 	}
-	return d.FormerClusters
+	return storage.Identity{}
+}
+
+// Folders is a storage.Folders that reads Old.
+func (d *Disk) Folders(key []byte) iter.Seq2[string, []byte] {
+	return func(yield func(cluster string, value []byte) bool) {
+		for _, old := range d.Old {
+			if id := old.Identity().ClusterID; id != "" && !yield(id[:8], old.Copy().image.stable.values[string(key)]) {
+				return
+			}
+		}
+	}
 }
 
 // Crash is a power loss: writes that were not synced are lost. Crash unblocks the current process's

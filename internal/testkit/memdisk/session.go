@@ -48,8 +48,8 @@ func (s *session) backing() storage.Backing {
 		LogBytes:  s.logBytes,
 		FreeBytes: s.freeBytes,
 
-		IsSetAside:     s.disk.SetAside.Load,
-		FormerClusters: func() []string { return s.disk.FormerClusters },
+		IsSetAside: s.disk.SetAside.Load,
+		Folders:    s.disk.Folders,
 	}
 }
 

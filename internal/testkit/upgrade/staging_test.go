@@ -18,8 +18,7 @@ import (
 const meeting = 3 * time.Second
 
 // TestUpgradeBesideStaging upgrades production and a staging copy of it node by node, and rolls both back. One
-// machine of staging is a removed member of production, whose settings still name it. 0.24.0 concludes from
-// that machine's folders that staging replaces production, and stops it when a node with these settings asks.
+// machine of staging is a removed member of production, whose settings still name it.
 func TestUpgradeBesideStaging(t *testing.T) {
 	t.Parallel()
 	for name, stagingBuild := range map[string]string{"made by the release": newestRelease(t), "made by the checkout": *checkout} {
@@ -38,11 +37,7 @@ func TestUpgradeBesideStaging(t *testing.T) {
 			first := newNodes(t)[0]
 			first.ID, moved.ID = "staging1", "staging2"
 			staging := &cluster{t: t, nodes: []*launch.Node{first, moved}}
-			restore := []string{"restore", backup, "--node-id", first.ID, "--data-dir", first.DataDir}
-			if stagingBuild == newer {
-				restore = append(restore, "--copy")
-			}
-			output(t, stagingBuild, restore...)
+			restoreCopy(t, stagingBuild, backup, first)
 			staging.serve(stagingBuild, staging.nodes[:1])
 			staging.serve(stagingBuild, staging.nodes[1:], "--join", first.PeerAddr)
 
@@ -58,6 +53,32 @@ func TestUpgradeBesideStaging(t *testing.T) {
 				wantServing(production, all)
 			}
 		})
+	}
+}
+
+// TestUpgradeOfTwoReplacements upgrades two clusters that the release has made to replace the same one, and that
+// both serve. The release may have added that ID by itself, so the later cluster must not stop the earlier.
+func TestUpgradeOfTwoReplacements(t *testing.T) {
+	t.Parallel()
+	older := newestRelease(t)
+	c := startCluster(t, newNodes(t, older, "serve"))
+	for _, n := range c.nodes {
+		c.kill(n)
+	}
+	both := c.nodes[:2]
+	for _, n := range both {
+		output(t, older, "recover", "--replace", "--force", "--data-dir", n.DataDir)
+	}
+	for _, n := range both {
+		c.start(n, older)
+		c.awaitReady(n)
+	}
+	for _, n := range both {
+		c.restart(n, *checkout)
+		wantServing(c, both)
+	}
+	if status, err := c.direct[0].Overview(t.Context()); err != nil || len(status.Findings) == 0 || status.Findings[0].Code != "different_clusters" {
+		t.Errorf("the clusters have not met: %+v, %v", status.Findings, err)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
+	"tally/server"
 )
 
 // The time in which a restored node listens begins only when old nodes can call it.
@@ -17,7 +18,7 @@ func TestSlowStartDoesNotEndTheFirstCheck(t *testing.T) {
 		nodes := d.shuffled(d.Nodes()...)
 		backup, duplicate, production := d.backup(nodes[0]), nodes[0], nodes[1:]
 		duplicate.SetAside()
-		duplicate.Restore(backup)
+		d.must(duplicate.TryRestore(backup, server.Purpose{Replace: true, IDs: []string{d.first}}))
 		alone(duplicate)
 		d.WaitLeader(production...)
 		duplicate.Disk().Inject(storage.OpSet, memdisk.Fault{Delay: 3 * time.Second})

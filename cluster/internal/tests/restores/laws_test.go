@@ -30,7 +30,7 @@ func TestNodeThatHasFoundTheOldClusterStaysStopped(t *testing.T) {
 		nodes := d.shuffled(d.Nodes()...)
 		backup, duplicate, production := d.backup(nodes[0]), nodes[0], nodes[1:]
 		duplicate.SetAside()
-		duplicate.Restore(backup)
+		d.must(duplicate.TryRestore(backup, server.Purpose{Replace: true, IDs: []string{d.first}}))
 		d.WaitLeader(production...)
 		duplicate.Start()
 		d.wantReason(duplicate, refused)
@@ -59,7 +59,7 @@ func TestTestMachineAtADeadVotersAddressStopsNothing(t *testing.T) {
 				backup, production := d.backup(machine), d.Others(machine)
 				d.Isolate(machine)
 				machine.Wipe()
-				machine.RestoreCopy(backup)
+				d.must(machine.TryRestore(backup, server.Purpose{Copy: true}))
 				joinThrough(machine, "n9:9101")
 				machine.Start()
 				d.wantWhole(7, machine)
@@ -122,7 +122,7 @@ func TestRestoredNodeAtAnotherAddressStopsTheOldCluster(t *testing.T) {
 		}
 		restored := d.Add("n4")
 		joinThrough(restored, "n1:9101")
-		restored.Restore(backup)
+		d.must(restored.TryRestore(backup, server.Purpose{Replace: true, IDs: []string{d.first}}))
 		restored.Start()
 		d.wantWhole(7, restored)
 		d.start(old...)
@@ -142,7 +142,7 @@ func TestMembersLearnWhichClusterTheyReplace(t *testing.T) {
 			n.Crash()
 		}
 		restored := d.Add("n4")
-		restored.Restore(backup)
+		d.must(restored.TryRestore(backup, server.Purpose{Replace: true, IDs: []string{d.first}}))
 		restored.Start()
 		old[0].SetAside()
 		joinThrough(old[0], "n4:9101")
@@ -269,7 +269,7 @@ func TestEmptyNodeJoinsTheReplacementAndNoCopy(t *testing.T) {
 		staging.SetAside()
 		d.WaitFor("the removal", func() bool { return n1.RemoveMember("n3").OK() })
 		time.Sleep(noticed) // a member's last call would stop the copy at its first start
-		staging.RestoreCopy(backup)
+		d.must(staging.TryRestore(backup, server.Purpose{Copy: true}))
 		alone(staging)
 		staging.Start()
 		d.wantWhole(7, staging)
@@ -277,7 +277,7 @@ func TestEmptyNodeJoinsTheReplacementAndNoCopy(t *testing.T) {
 
 		n1.SetAside()
 		n2.SetAside()
-		n1.Restore(backup)
+		d.must(n1.TryRestore(backup, server.Purpose{Replace: true, IDs: []string{d.first}}))
 		n1.Start()
 		n2.Start()
 		d.wantWhole(7, n1, n2)

@@ -37,6 +37,20 @@ type badDay struct {
 	*clustertest.Cluster
 	t      *testing.T
 	random *rand.Rand
+	first  string // the ID of the first cluster
+}
+
+func (d badDay) must(err error) {
+	d.t.Helper()
+	if err != nil {
+		d.t.Fatal(err)
+	}
+}
+
+func (d badDay) recoverAs(n *clustertest.Node, purpose server.Purpose) {
+	d.t.Helper()
+	_, err := n.TryRecover(purpose)
+	d.must(err)
 }
 
 // onBadDays runs a scenario with many seeds, for each of the named layouts or else for all.
@@ -60,7 +74,7 @@ func onBadDaysWith(t *testing.T, options clustertest.Options, scenario func(d ba
 					for _, n := range c.Nodes() {
 						layout(n)
 					}
-					scenario(badDay{c, t, rand.New(rand.NewPCG(seed, 0))})
+					scenario(badDay{c, t, rand.New(rand.NewPCG(seed, 0)), c.Node("n1").Status().ClusterID})
 				})
 			})
 		}
@@ -140,7 +154,7 @@ func TestRestoredNodeDoesNotServeBesideTheOldCluster(t *testing.T) {
 		restored.Start()
 		d.wantNoWrite(restored, "was restored or recovered")
 		d.wantNoData(restored, refused)
-		d.wantReason(restored, "--replace="+old[0].Status().ClusterID[:8])
+		d.wantReason(restored, ","+old[0].Status().ClusterID[:8])
 		mustIncrease(d.t, old[0], 100)
 		d.wantNoClients(restored, old[0])
 		if err := restored.Process().Cluster().DeclareRanking(d.t.Context(), counter.Ranking{Name: "top", Key: key}); !errors.Is(err, counter.NoLeader) {
@@ -198,7 +212,7 @@ func TestJoinOfARestoredClusterSurvivesACrash(t *testing.T) {
 	asNonVoter := 0
 	for n, crashed := 0, true; crashed && !t.Failed(); n++ {
 		clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-			d := badDay{c, t, rand.New(rand.NewPCG(uint64(n), 0))}
+			d := badDay{c, t, rand.New(rand.NewPCG(uint64(n), 0)), ""}
 			mustIncrease(t, c.Node("n1"), 7)
 			c.WaitAgree()
 			nodes := d.shuffled(c.Nodes()...)

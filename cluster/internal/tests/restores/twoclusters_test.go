@@ -119,7 +119,7 @@ func (d badDay) restoreOnTestMachine(machine, original *clustertest.Node) {
 	machine.CopyOf(original)
 	alone(machine)
 	machine.Start() // Recover takes the node ID from the process, which must not meet the original
-	machine.RecoverCopy()
+	d.recoverAs(machine, server.Purpose{Copy: true})
 	d.Heal()
 	machine.Start()
 	d.wantWhole(7, machine)
@@ -140,7 +140,7 @@ func TestOldMajorityThatReturnsServesNothing(t *testing.T) {
 		for _, n := range old {
 			d.wantNoData(n, replaced)
 		}
-		for _, advice := range []string{"to keep the old cluster", "--replace=" + restored.Status().ClusterID[:8], "are lost"} {
+		for _, advice := range []string{"to keep the old cluster", "," + restored.Status().ClusterID[:8], "are lost"} {
 			d.wantFinding(old[0], "cluster_replaced", advice)
 		}
 		for _, n := range []*clustertest.Node{old[1], restored} { // the clients of both clusters learn the reason
@@ -214,7 +214,7 @@ func TestRecoveryUndoesAMistakenReplacement(t *testing.T) {
 
 		nodes[0].Crash()
 		nodes[2].SetAside()
-		nodes[1].Recover(mistake)
+		d.recoverAs(nodes[1], server.Purpose{Replace: true, IDs: []string{d.first, mistake}})
 		d.start(nodes[1:]...)
 		d.wantWhole(7, nodes[1:]...)
 		nodes[0].Start()
@@ -305,7 +305,7 @@ func TestGoingBackStopsTheClusterThatItReplaces(t *testing.T) {
 				mustIncrease(d.t, back, 100)
 
 				back.SetAside()
-				old.FormerClusters = back.Disk().FormerClusters // only the old data moves back
+				old.Old = back.Disk().Old[:1] // only the old data moves back
 				back.PutBack(old)
 				settings(back)
 				d.recoverAlone(back, nodes[0], nodes[2])
@@ -334,18 +334,14 @@ func TestSecondSurvivorDoesNotServe(t *testing.T) {
 	})
 }
 
-// Each has acknowledged writes that the other lacks, so only the operator can choose.
-func TestTwoReplacementsThatHaveServedApartAreReported(t *testing.T) {
-	need.Slow(t)
+func TestLaterOfTwoReplacementsStopsTheEarlier(t *testing.T) {
 	onBadDays(t, func(d badDay) {
 		nodes := d.shuffled(d.Nodes()...)
 		d.recoverAlone(nodes...)
 		d.recoverAlone(nodes[1], nodes[0])
 		nodes[0].Start()
-		for _, n := range nodes[:2] {
-			d.wantFinding(n, "different_clusters", "which cluster has your data")
-			mustIncrease(d.t, n, 1)
-		}
+		d.wantNoData(nodes[0], replaced)
+		d.wantUndisturbed(nodes[1])
 	})
 }
 
@@ -392,7 +388,7 @@ func TestTestMachineThatIsToJoinStopsNothing(t *testing.T) {
 				production, machine := shrink(d), d.Node("n3")
 				d.Isolate(machine)
 				alone(machine)
-				machine.RecoverCopy()
+				d.recoverAs(machine, server.Purpose{Copy: true})
 				machine.Start()
 				d.wantWhole(7, machine)
 				machine.Crash()
