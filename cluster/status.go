@@ -164,7 +164,7 @@ func (n *Node) Removed() bool { return n.members.Removed() }
 // the package lifecycle. Otherwise it returns nil.
 func (n *Node) Refuse() *counter.Error { return n.membership.Refuse() }
 
-// Replaces reports whether the operator has declared that this node's cluster replaces another one.
+// Replaces reports whether this node's cluster replaces another one.
 func (n *Node) Replaces(clusterID string) bool { return n.members.Life.Load().Replaces(clusterID) }
 
 // Origin returns the ID of the cluster, and whether the cluster began with the data of another one;

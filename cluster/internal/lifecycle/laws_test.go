@@ -113,7 +113,7 @@ func (w *world) noteState(i int) {
 		b.fail("a cluster stops that nobody has replaced: %s", m.state.Detail)
 	}
 	for cluster := range w.clusters + 1 {
-		if cluster > 0 && m.state.Replaces(clusterIDs[cluster]) && !b.names(m.cluster, cluster) {
+		if cluster > 0 && m.state.Replaces(clusterIDs[cluster]) && !b.replaces(m.cluster, cluster) {
 			b.fail("%s invites the clients of a cluster that it does not replace", m.id)
 		}
 	}

@@ -68,7 +68,7 @@ func (w *world) recover(i int, typed lifecycle.Purpose) {
 	w.clusters++
 	w.newIncarnation(m)
 	w.noteCommand(i, typed, replaces)
-	m.record, m.raftLog = &lifecycle.Record{Replaces: replaces, Exact: len(replaces) > 0}, raftLog{
+	m.record, m.raftLog = &lifecycle.Record{Replaces: replaces, Exact: len(replaces) > 0 && w.bug != siblingsContinue}, raftLog{
 		cluster: w.clusters, index: uint64(w.now.Add(-w.behind).UnixMicro()), known: []string{m.id}, admitted: []string{m.incarnation},
 		servers: []raft.Server{{ID: raft.ServerID(m.id), Address: raft.ServerAddress(m.id)}},
 	}

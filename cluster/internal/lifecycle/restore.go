@@ -43,8 +43,12 @@ func (r Record) WithServed() Record {
 	return r
 }
 
-// Replaces reports whether the operator has declared that this node's cluster replaces another one.
+// Replaces reports whether this node's cluster replaces another one, by its name or as the later of two.
 func (s *State) Replaces(clusterID string) bool {
+	return s.names(clusterID) || slices.Contains(s.superseded, Short(clusterID))
+}
+
+func (s *State) names(clusterID string) bool {
 	return slices.Contains(s.Record.Replaces, Short(clusterID))
 }
 
@@ -94,23 +98,28 @@ func (d *decision) checkOtherClusters() {
 
 // meet decides what a node of another cluster means for this one.
 func (d *decision) meet(a Answer) {
-	claim, isReplaced := a.Hello.Claim, d.next.Replaces(a.Hello.ClusterID)
-	replaces := strings.Split(claim.Replaces, ",")
+	claim, order := a.Hello.Claim, d.compareSibling(a.Hello)
+	if id := Short(a.Hello.ClusterID); order > 0 && !d.isNewlyRestored() {
+		d.next.superseded = without(d.next.superseded, id)
+		if claim.Idle { // a node of 0.25.0 does not stop, and must still be reported
+			d.next.superseded = offer([]string{id}, d.next.superseded)
+		}
+	}
+	isReplaced := d.next.Replaces(a.Hello.ClusterID)
 	mayServe := a.Contact != Calls && !claim.Idle // a call carries no claim
-	isSibling := !isReplaced && slices.ContainsFunc(replaces, d.next.Replaces)
 	// A rival takes this node for one of its members, or takes the place of the same cluster.
-	isRival := !isReplaced && a.Contact == Calls || isSibling && mayServe
+	isRival := !isReplaced && (a.Contact == Calls || mayServe && d.isSibling(a.Hello))
 	isInTheWay := !isReplaced && a.Contact == Answers &&
 		(slices.Contains(d.otherMembers(), a.Address) || d.isOnlyMember() && slices.Contains(d.listed(), a.Address))
 	other := message.Stop{Cluster: Short(a.Hello.ClusterID), Node: a.Hello.NodeID, Address: a.Address}
 	switch {
-	case !claim.New && slices.Contains(replaces, Short(d.ClusterID)):
+	case !claim.New && slices.Contains(strings.Split(claim.Replaces, ","), Short(d.ClusterID)):
 		other.Cause = message.StopReplaced
 		d.stop(&other)
 	case d.isNewlyRestored() && (isRival || isReplaced && mayServe):
 		other.Cause = message.StopRefused
 		d.stop(&other)
-	case isSibling && !claim.New && d.isEarlierThan(a.Hello):
+	case !claim.New && order < 0:
 		other.Cause = message.StopReplaced
 		d.stop(&other)
 	case isRival || isInTheWay:
@@ -120,14 +129,20 @@ func (d *decision) meet(a Answer) {
 	}
 }
 
-// isEarlierThan reports whether this cluster has begun before another one that replaces the same cluster. A
+// isSibling reports whether another cluster was declared to replace the same one as this cluster.
+func (d *decision) isSibling(other peer.Hello) bool {
+	return !d.next.names(other.ClusterID) && slices.ContainsFunc(strings.Split(other.Claim.Replaces, ","), d.next.names)
+}
+
+// compareSibling returns -1 if this cluster has begun before a sibling, 1 if after it, and otherwise 0. A
 // restored log begins at the time in microseconds, and grows more slowly than that time, so the later cluster
 // keeps the higher index. If a clock was wrong, the indexes and the IDs still choose one of the two.
-func (d *decision) isEarlierThan(other peer.Hello) bool {
-	if !other.Claim.Exact && !d.next.Record.Exact { // both may have inherited the ID, and an upgrade stops neither
-		return false
+func (d *decision) compareSibling(other peer.Hello) int {
+	// If 0.25.0 has made both, they may have inherited the shared ID, and an upgrade must stop neither.
+	if !d.isSibling(other) || !other.Claim.Exact && !d.next.Record.Exact {
+		return 0
 	}
-	return cmp.Or(cmp.Compare(d.LastIndex, other.Claim.Index), cmp.Compare(d.ClusterID, other.ClusterID)) < 0
+	return cmp.Or(cmp.Compare(d.LastIndex, other.Claim.Index), cmp.Compare(d.ClusterID, other.ClusterID))
 }
 
 // stop records why the node never serves again, unless it already has a reason. why may be nil.

@@ -273,7 +273,7 @@ const (
 	noBug bug = iota
 	copiesClaim
 	claimsNothing
-	claimsNoIndex
+	siblingsContinue
 	inheritsIDs
 	forgetsStops
 	actsBeforeItSaves
@@ -285,7 +285,7 @@ func TestSearchFindsPlantedBugs(t *testing.T) {
 	for planted, c := range map[bug]struct{ situation, problem string }{
 		copiesClaim:       {staging, "a cluster stops that nobody has replaced"},
 		claimsNothing:     {lostMayReturn, "a replaced cluster continues"},
-		claimsNoIndex:     {olderBackup, "a replaced cluster continues"},
+		siblingsContinue:  {olderBackup, "a replaced cluster continues"},
 		inheritsIDs:       {mistakenTest, "the command replaces other clusters"},
 		forgetsStops:      {lostHaveReturned, "a stop is not final"},
 		actsBeforeItSaves: {partition + ", crash before a save n2", "a stop is not final"},

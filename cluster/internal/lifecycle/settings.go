@@ -48,7 +48,7 @@ func (d *decision) checkNewAddresses() error {
 
 // isUnrelated reports whether an answer comes from another cluster that this one does not replace.
 func (d *decision) isUnrelated(a Answer) bool {
-	return d.isForeign(a.Hello) && !d.next.Replaces(a.Hello.ClusterID)
+	return d.isForeign(a.Hello) && !d.next.Replaces(a.Hello.ClusterID) && d.compareSibling(a.Hello) <= 0
 }
 
 // hasAsked reports whether the round is complete, and has covered these addresses.

@@ -63,6 +63,7 @@ type State struct {
 	isNew  bool // it was restored, and has never served
 	isIdle bool // it is stopped, or its cluster has no leader
 
+	superseded []string // the short IDs of earlier siblings that were idle when last heard; their calls carry no claim
 	conflictAt time.Time
 	aliases    []message.InitialMember // the nodes of this cluster that have answered at other addresses than their own
 	refusal    string                  // the last refusal by a node that has dialed this one

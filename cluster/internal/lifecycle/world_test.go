@@ -309,8 +309,6 @@ func (w *world) claim(i, k int) peer.Claim {
 		claim.Replaces += "," + short(w.machines[k].cluster)
 	case w.bug == claimsNothing:
 		claim.Replaces = ""
-	case w.bug == claimsNoIndex:
-		claim.Index = 0
 	}
 	return claim
 }
