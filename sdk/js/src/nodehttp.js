@@ -2,8 +2,9 @@
 //
 // By default, fetch speaks HTTP/2 to a proxy that offers it. A timeout then cancels only a stream, so
 // every retry would use the same dead connection. A WebSocket waits for the answer to its close
-// without a time limit, and keeps the program running. Both accept a `dispatcher`, so this file
-// implements undici's interface for it on node:http, which speaks only HTTP/1.1.
+// without a time limit, and keeps the program running. Both accept a `dispatcher`, so this file gives
+// them one that turns HTTP/2 off. It forwards to undici's global dispatcher, because that is where
+// programs and Node.js itself install proxies, certificates and mocks.
 
 // How long a closed WebSocket waits for the node's answer.
 const CLOSING_MS = 5000
@@ -12,11 +13,18 @@ const CLOSING_MS = 5000
 
 // Earlier versions of undici, which Electron can contain, have another interface and default to HTTP/1.1.
 const UNDICI_MIN = 8
+// Node.js has no API for the global dispatcher. test/nodehttp.test.js fails if it uses another symbol.
+const GLOBAL_DISPATCHER = Symbol.for('undici.globalDispatcher.2')
 
-/** Returns a built-in module of Node.js, or undefined in other runtimes, including those that imitate it. */
-function builtin(/** @type {string} */ name) {
+const globalDispatcher = () => Reflect.get(globalThis, GLOBAL_DISPATCHER)
+
+/** Returns the WebSocket of Node.js, or undefined in other runtimes, including those that imitate it. */
+function builtinWebSocket() {
   const { process, Deno, Bun } = /** @type {any} */ (globalThis)
-  return !Deno && !Bun && Number.parseInt(process?.versions?.undici) >= UNDICI_MIN ? process.getBuiltinModule?.(name) : undefined
+  if (Deno || Bun || !(Number.parseInt(process?.versions?.undici) >= UNDICI_MIN)) return undefined
+  // The first use of the class loads undici, which then installs the global dispatcher.
+  const WebSocket = process.getBuiltinModule?.('node:http').WebSocket
+  return globalDispatcher() && WebSocket
 }
 
 /**
@@ -28,18 +36,17 @@ function builtin(/** @type {string} */ name) {
  * @returns {Init}
  */
 export function overHTTP1(url, init) {
-  return url.startsWith('https:') && builtin('node:https') ? { ...init, dispatcher: { dispatch } } : init
+  return url.startsWith('https:') && builtinWebSocket() ? { ...init, dispatcher: http1Dispatcher() } : init
 }
 
 /** @returns {(new (url: string) => Connection) | undefined} undefined unless the global WebSocket is that of Node.js */
 export function nodeWebSocketClass() {
-  const WebSocket = builtin('node:http')?.WebSocket
+  const WebSocket = builtinWebSocket()
   if (!WebSocket || WebSocket !== globalThis.WebSocket) return undefined
   return /** @type {any} */ (function (/** @type {string} */ url) {
     /** @type {any} */
     let socket
-    const dispatcher = { dispatch: (/** @type {any} */ options, /** @type {any} */ handler) => dispatch(options, handler, (upgraded) => (socket = upgraded)) }
-    const connection = new WebSocket(url, { dispatcher })
+    const connection = new WebSocket(url, { dispatcher: http1Dispatcher((upgraded) => (socket = upgraded)) })
     connection.close = (/** @type {unknown[]} */ ...status) => {
       WebSocket.prototype.close.apply(connection, status)
       socket?.unref().setTimeout(CLOSING_MS, () => socket.destroy())
@@ -49,66 +56,32 @@ export function nodeWebSocketClass() {
 }
 
 /**
- * Sends one request through the global agent of node:http or node:https. That agent reuses
- * connections, and follows NODE_EXTRA_CA_CERTS and NODE_USE_ENV_PROXY.
+ * Returns a dispatcher that forwards to the current global one, with HTTP/2 off.
  *
- * @param {{origin: string, path: string, method: string, headers: object, body?: AsyncIterable<Uint8Array> | null, upgrade?: string}} options
- * @param {any} handler a DispatchHandler of undici
- * @param {(socket: unknown) => void} [upgraded]
+ * @param {(socket: unknown) => void} [upgraded] receives the socket of a WebSocket
  */
-function dispatch({ origin, path, method, headers, body, upgrade }, handler, upgraded) {
-  const request = builtin(origin.startsWith('https:') ? 'node:https' : 'node:http')
-    .request(origin, { path, method, headers: { ...headers, ...(upgrade && { connection: 'upgrade', upgrade }) } })
-  /** @type {any} */
-  let response
-  let ended = false
-  const controller = {
-    aborted: false,
-    rawHeaders: [],
-    abort(/** @type {unknown} */ reason) {
-      controller.aborted = true
-      fail(reason)
+function http1Dispatcher(upgraded) {
+  const target = globalDispatcher()
+  return {
+    isMockActive: target.isMockActive, // fetch then passes the body in a form that a mock can match
+    webSocketOptions: target.webSocketOptions,
+    /** @type {(options: object, handler: any) => boolean} */
+    dispatch(options, handler) {
+      if (upgraded) reportUpgrade(handler, upgraded)
+      return target.dispatch({ ...options, allowH2: false }, handler)
     },
-    pause: () => response?.pause(),
-    resume: () => response?.resume(),
   }
-  const fail = (/** @type {unknown} */ error) => {
-    if (ended) return
-    ended = true
-    request.destroy()
-    handler.onResponseError(controller, error)
-  }
-  request.on('error', fail)
-  request.on('response', (/** @type {any} */ started) => {
-    response = started
-    response.on('error', fail)
-    controller.rawHeaders = response.rawHeaders
-    handler.onResponseStart(controller, response.statusCode, response.headers, response.statusMessage)
-    response.on('data', (/** @type {Uint8Array} */ chunk) => ended || handler.onResponseData(controller, chunk))
-    response.on('end', () => {
-      if (ended) return
-      ended = true
-      handler.onResponseEnd(controller, response.trailers)
-    })
-  })
-  request.on('upgrade', (/** @type {any} */ answer, /** @type {any} */ socket, /** @type {Uint8Array} */ head) => {
-    ended = true
-    socket.on('error', () => {}) // the WebSocket listens only after it has checked the answer
-    socket.unshift(head)
-    upgraded?.(socket)
-    controller.rawHeaders = answer.rawHeaders
-    handler.onRequestUpgrade(controller, answer.statusCode, answer.headers, socket)
-  })
-  handler.onRequestStart(controller, null)
-  writeBody(request, body).catch(fail)
-  return true
 }
 
 /**
- * @param {any} request
- * @param {AsyncIterable<Uint8Array> | null} [body] is always small, so it needs no backpressure
+ * @param {any} handler a DispatchHandler of undici
+ * @param {(socket: unknown) => void} upgraded
  */
-async function writeBody(request, body) {
-  for await (const chunk of body ?? []) request.write(chunk)
-  request.end()
+function reportUpgrade(handler, upgraded) {
+  const { onRequestUpgrade } = handler
+  /** @type {(controller: unknown, status: number, headers: unknown, socket: unknown) => unknown} */
+  handler.onRequestUpgrade = (controller, status, headers, socket) => {
+    upgraded(socket)
+    return onRequestUpgrade.call(handler, controller, status, headers, socket)
+  }
 }
