@@ -258,6 +258,40 @@ describe('a guest', () => {
     assert.throws(() => connect(node.url, { guest: true, storage: /** @type {any} */ (items) }), TypeError)
   })
 
+  test('of an app lives in a storage that allows only plain keys, as SecureStore of Expo does', async (t) => {
+    const forgotten = new Set()
+    const node = await startNode(t, forgotten)
+    defineStorage(t, () => undefined)
+    const items = new Map()
+    const checked = (/** @type {string} */ key) => (/^[\w.-]+$/.test(key) ? key : assert.fail('invalid key'))
+    /** @type {import('../types/index.d.ts').GuestStorage} */
+    const storage = { getItem: (key) => items.get(checked(key)), setItem: async (key, text) => items.set(checked(key), text), removeItem: async (key) => items.delete(checked(key)) }
+    const launch = () => client(t, node, { guest: true, storage })
+    await launch().contribute('g', 'a')
+    await launch().contribute('g', 'a')
+    forgotten.add('g1')
+    await launch().contribute('g', 'a')
+    const last = launch()
+    await last.get('g')
+    assert.deepEqual([node.received.flatMap(({ body }) => body?.operations[0].user ?? []), last.user], [['g1', 'g1', 'g1', 'g2'], 'g2'])
+    assert.deepEqual([...items.keys()], [`tally-guest_20_http_3a__2f__2f_127.0.0.1_3a_${new URL(node.url).port}`])
+  })
+
+  test('of an app keeps its usual key, and is not replaced while that item cannot be read', async (t) => {
+    const node = await startNode(t)
+    defineStorage(t, () => undefined)
+    const usual = `tally-guest ${node.url}`
+    const items = new Map([[usual, JSON.stringify({ user: 'g9', token: 'g9.0', dueMs: Date.now() + 3_600_000 })]])
+    let readable = false
+    /** @type {import('../types/index.d.ts').GuestStorage} */
+    const storage = { getItem: async (key) => (readable || key !== usual ? items.get(key) : assert.fail('locked')), setItem: (key, text) => items.set(key, text), removeItem: (key) => items.delete(key) }
+    const tally = client(t, node, { guest: true, storage })
+    await assert.rejects(tally.contribute('g', 'a'), { definite: true, message: /locked/ })
+    readable = true
+    await tally.contribute('g', 'a')
+    assert.deepEqual([tally.user, [...items.keys()]], ['g9', [usual]])
+  })
+
   test('is shared by clients that begin together, and by later visits, which renew it', async (t) => {
     withStorage(t)
     const node = await startNode(t)

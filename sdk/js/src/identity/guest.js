@@ -1,6 +1,7 @@
 import { TallyError } from '../errors.js'
 import { inPage, inServerRuntime, isHidden, onPageEvent, storage, tabLocks } from '../platform.js'
 import { Scope } from '../scope.js'
+import { withPlainKeys } from './plainkeys.js'
 import { remainingMs } from './token.js'
 
 /**
@@ -58,7 +59,7 @@ export class Guest {
     if (given && ![given.getItem, given.setItem, given.removeItem].every((method) => typeof method === 'function')) {
       throw new TypeError('storage needs the methods getItem, setItem and removeItem')
     }
-    this.#given = given
+    this.#given = given && withPlainKeys(given)
     this.#caller = caller
     this.#endpoints = endpoints
     this.#keys = endpoints.urls.map((url) => `${NAME} ${url}`).sort()
