@@ -190,7 +190,8 @@ class Store {
    */
   yieldTo(group, key, vote) {
     const part = /** @type {{group?: string, keys: string[], mine?: boolean}} */ (this.#part)
-    if (!part.mine || part.group !== group || part.keys[0] === key || !this.#answers?.includes(key)) return
+    if (!part.mine || part.group !== group || part.keys[0] === key) return
+    if (!this.#queue.pollOf(group, part.keys[0])?.answers.includes(key)) return
     const { wanted, result } = this.state
     if (wanted !== undefined || result?.contributions?.[part.keys[0]]?.value) void this.show(0, vote, false)
   }
@@ -287,10 +288,12 @@ class Store {
     if (result.error) return this.#update({ error: result.error })
     if (result.revision < this.#floor && monotonicMs() < this.#floorEndMs) return this.#update({ error: undefined })
     this.#floor = 0
+    // The poll comes first, because a queued vote may withdraw the contribution in the result.
+    if (JSON.stringify(result.exclusive) !== JSON.stringify(this.#answers)) {
+      this.#answers = result.exclusive
+      this.#followQueue()
+    }
     this.#update({ result, error: undefined, refusal: this.#refusalAt(result) })
-    if (JSON.stringify(result.exclusive) === JSON.stringify(this.#answers)) return
-    this.#answers = result.exclusive
-    this.#followQueue()
   }
 
   /** @param {any} result ends the error of a click with an unknown outcome, if it has that click */

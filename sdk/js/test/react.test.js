@@ -210,6 +210,20 @@ test('a refused vote brings the earlier answer back, and a stored one does not',
   assert.equal(text(), textOf('coffee'))
 })
 
+test('stored votes tell a page that has no results which answers exclude each other', async () => {
+  const tally = new Client()
+  const polls = [{ group: 'poll', answers: ['tea', 'coffee'] }]
+  const stored = (/** @type {string} */ key) => ({ item: { operations: /** @type {any} */ ([{ op: 'contribute', group: 'poll', counters: { [key]: '1' } }]), polls, madeMs: 0 }, isLeftover: true })
+  tally[QUEUED].publish([stored('likes'), stored('tea'), stored('coffee')])
+  /** @type {Record<string, unknown>} */
+  const shown = {}
+  const [tea] = ['tea', 'coffee', 'likes'].map((key) => liveContribution(/** @type {any} */ (tally), 'poll', key, ({ value }) => (shown[key] = value)))
+  await new Promise(setImmediate)
+  assert.deepEqual(shown, { tea: 0, coffee: 1, likes: 1 })
+  void tea.toggle()
+  assert.deepEqual(shown, { tea: 1, coffee: 0, likes: 1 })
+})
+
 test('the contribution is unknown until it is loaded or set, and toggle does not guess it', async () => {
   const tally = new Client()
   /** @type {unknown[]} */

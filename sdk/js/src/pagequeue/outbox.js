@@ -12,6 +12,7 @@ import * as store from '../pagestore.js'
  * @property {string | null} owner the user and the subject of the token; null for the guest that the browser will get, and '' while unknown
  * @property {boolean} [guest] the owner is a guest
  * @property {Operation[]} operations
+ * @property {import('./queued.js').Poll[]} [polls] in which it votes, so that a later page shows only one answer as chosen
  * @property {boolean} single it is sent as a single change, and not as a batch
  * @property {string} key the idempotency key with which it is sent alone
  * @property {{key: string, operations: Operation[], place: number}} [batch] the request that it may have been sent in
@@ -53,9 +54,9 @@ export function load(id) {
 }
 
 /** @param {Item} item */
-function isValid({ nodes, key, madeMs, ownedMs, operations, batch }) {
+function isValid({ nodes, key, madeMs, ownedMs, operations, batch, polls = [] }) {
   const named = [...operations, ...(batch ? batch.operations : [])].every(({ group }) => typeof group === 'string')
-  return named && Array.isArray(nodes) && typeof key === 'string' && Number.isFinite(madeMs + ownedMs)
+  return named && polls.every(({ answers }) => Array.isArray(answers)) && Array.isArray(nodes) && typeof key === 'string' && Number.isFinite(madeMs + ownedMs)
 }
 
 /**

@@ -79,7 +79,7 @@ export class ChangeQueue {
    * @param {Omit<import('./pending.js').Call, 'clockOffsetMs'>} call
    */
   add(operations, single, call) {
-    const { credentials, endpoints, clock, suspended } = this.#session
+    const { credentials, endpoints, clock, suspended, queued } = this.#session
     const saved = this.#load()
     const key = mintUUIDv7(clock.now())
     const guest = credentials.isGuest
@@ -87,6 +87,7 @@ export class ChangeQueue {
     const orderOnly = call.key !== undefined || !operations.every(canWait)
     const change = new Pending({
       id: key, nodes: endpoints.urls, guest, operations, single, key, orderOnly, unsent: true,
+      polls: queued.pollsOf(operations),
       owner: credentials.isKnown ? caller : '',
       madeMs: Math.max(Date.now(), (this.#changes.slice(-1)[0]?.item.madeMs ?? 0) + 1),
       ownedMs: suspended ? 0 : Date.now() + call.scope.remainingMs + GRACE_MS,

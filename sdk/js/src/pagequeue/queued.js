@@ -6,7 +6,8 @@ import { hasOwn } from '../portable.js'
 /**
  * @typedef {import('../../types/index.d.ts').Int64} Int64
  * @typedef {import('./operations.js').Operation} Operation
- * @typedef {{item: {operations: Operation[], madeMs: number, unsent?: boolean}, isLeftover: boolean, succeeded?: boolean, failure?: unknown}} Change stays current, even after it has left the queue
+ * @typedef {{group: string, answers: readonly string[]}} Poll counters of which the nodes' rules let a user choose only one
+ * @typedef {{item: {operations: Operation[], polls?: Poll[], madeMs: number, unsent?: boolean}, isLeftover: boolean, succeeded?: boolean, failure?: unknown}} Change stays current, even after it has left the queue
  */
 
 // The hooks are another bundle, so these symbols are global.
@@ -20,6 +21,8 @@ export class Queued {
   #changes = []
   /** @type {Set<(changes: Change[]) => void>} */
   #listeners = new Set()
+  /** @type {Set<Poll>} those that the page shows */
+  #polls = new Set()
 
   /** @param {Change[]} changes of the current user, oldest first */
   publish(changes) {
@@ -40,6 +43,29 @@ export class Queued {
   }
 
   /**
+   * Returns the poll that a counter belongs to. A page that is opened during an outage knows it only
+   * from the stored votes.
+   *
+   * @param {string} group
+   * @param {string} key
+   */
+  pollOf(group, key) {
+    const known = [...this.#polls, ...this.#changes.flatMap(({ item }) => item.polls ?? [])]
+    return known.find((poll) => poll.group === group && poll.answers.includes(key))
+  }
+
+  /**
+   * Returns the polls in which operations vote, or undefined if there are none.
+   *
+   * @param {Operation[]} operations
+   */
+  pollsOf(operations) {
+    const votes = operations.filter(({ op }) => op === 'contribute')
+    const polls = votes.flatMap(({ group, counters = {} }) => Object.keys(counters).flatMap((key) => this.pollOf(group, key) ?? []))
+    return polls.length > 0 ? polls : undefined
+  }
+
+  /**
    * Reports the user's last queued contribution to a counter, and undefined when none is left.
    * Reports begin only with a change that has outlasted its call. Otherwise each click would make
    * every tab read the counter.
@@ -47,20 +73,23 @@ export class Queued {
    * @param {string} group
    * @param {string} key
    * @param {(value: Int64 | undefined, failure?: unknown) => void} changed also receives the error of the last change
-   * @param {readonly string[]} [answers] the keys whose votes withdraw this contribution under the nodes' rules
+   * @param {readonly string[]} [answers] the keys whose votes withdraw this contribution under the nodes' rules, once a node has named them
    * @returns {() => void} ends the reports
    */
-  follow(group, key, changed, answers = []) {
+  follow(group, key, changed, answers) {
+    const poll = { group, answers: answers ?? [] }
+    if (answers) this.#polls.add(poll)
     /** @type {Int64 | undefined} */
     let reported
     /** @type {Change | undefined} */
     let newest
-    return this.subscribe((changes) => {
+    const leave = this.subscribe((changes) => {
+      const rivals = answers ?? this.pollOf(group, key)?.answers ?? []
       let begun = reported !== undefined
       let last
       for (const change of changes) {
         for (const operation of change.item.operations) {
-          const value = contributionOf(operation, group, key, answers)
+          const value = contributionOf(operation, group, key, rivals)
           if (value === undefined) continue
           begun ||= change.isLeftover
           last = value
@@ -71,6 +100,10 @@ export class Queued {
       reported = last
       changed(last, newest?.failure)
     })
+    return () => {
+      this.#polls.delete(poll)
+      leave()
+    }
   }
 }
 

@@ -148,6 +148,39 @@ test('the live stream of the manual', skipFor(missingForBrowser()), async (t) =>
   for (const page of [ann, bob]) await page.getByText('The stream has ended. Likes: 1').waitFor()
 })
 
+test("a page of the room's recipe logs why its viewer is not counted", skipFor(missingForBrowser()), async (t) => {
+  const [watch] = codeIn('docs/using/recipes.md', 'js', 'Count viewers and unique viewers')[0].split(/^(?=const )/m)
+  const node = await startManualsNode(t, `- {who: [anyone], groups: ["room:*"], may: [read, watch]}
+- {who: [guests], groups: ["room:*"], keys: [unique], may: [contribute], max: 1}
+- {who: [guests], groups: ["room:no-ttl"], keys: [viewers], may: [contribute], max: 1}
+- {who: [guests], groups: ["room:right"], keys: [viewers], may: [contribute], max: 1, ttl: 60s}
+`)
+  const service = connect(node.url, { token: node.token })
+  t.after(() => service.destroy())
+  const address = await serve(t, `import { connect } from 'tally-sdk'
+    ${watch}
+    watch(connect('${node.url}', { guest: true }), location.hash.slice(1), ({ unique, viewers = 0 }, refusal) => {
+      if (unique) document.querySelector('main').textContent = refusal?.reason ?? 'viewers ' + viewers
+    })`)
+  const browser = await launch()
+  t.after(() => browser.close())
+
+  for (const [group, text, logged] of /** @type {const} */ ([
+    ['room:no-rule', 'forbidden', /^tally: presence: [^|]*no rule allows[^|]*$/],
+    ['room:no-ttl', 'forbidden', /^tally: presence: [^|]*ttl[^|]*$/],
+    ['room:right', 'viewers 1', /^$/],
+  ])) {
+    await service.set(group, 'open', 1)
+    const page = await browser.newPage()
+    /** @type {string[]} */
+    const warnings = []
+    page.on('console', (message) => message.text().startsWith('tally:') && warnings.push(message.text()))
+    await page.goto(`${address}#${group}`)
+    await page.getByText(text).waitFor()
+    assert.match(warnings.join('|'), logged)
+  }
+})
+
 test('the poll of the manual', skipFor(missingForBrowser()), async (t) => {
   const code = (/** @type {string} */ language, heading = 'Poll') => codeIn('docs/using/recipes.md', language, heading)[0]
   const node = await startManualsNode(t, code('yaml'))
@@ -175,6 +208,26 @@ test('the poll of the manual', skipFor(missingForBrowser()), async (t) => {
   resolve(undefined)
   await page.waitForFunction("!Object.keys(localStorage).some((name) => name.startsWith('tally-change'))")
   assert.deepEqual(await service.get('poll:1'), { coffee: 0, open: 1, tea: 1 })
+
+  await t.test('a vote that is changed during an outage is the only chosen answer after a reload', async () => {
+    const tap = (/** @type {string} */ name) => page.getByRole('button', { name }).click()
+    const chosen = async () => (await page.getByRole('button', { pressed: true }).allTextContents()).map((text) => text.split(':')[0])
+    await page.addInitScript('delete window.WebSocket') // so that the route sees every call
+    for (const answers of [['coffee', 'tea', 'coffee'], ['tea']]) {
+      await page.reload()
+      await page.getByRole('button', { disabled: false }).nth(1).waitFor()
+      await page.route('**/v1/**', (route) => route.abort())
+      for (const answer of answers) await tap(answer)
+      await page.reload()
+      await page.getByRole('button', { name: answers.at(-1), pressed: true }).waitFor()
+      assert.deepEqual(await chosen(), answers.slice(-1))
+
+      await page.unrouteAll()
+      await page.waitForFunction("!Object.keys(localStorage).some((name) => name.startsWith('tally-change'))")
+      await page.getByRole('button', { name: `${answers.at(-1)}: 1` }).waitFor()
+      assert.deepEqual(await chosen(), answers.slice(-1))
+    }
+  })
 
   await service.set('poll:1', 'open', 0)
   await page.getByRole('button', { name: 'tea: 1', pressed: true, disabled: true }).waitFor()
