@@ -23,8 +23,9 @@ func TestJavaReadme(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "Gift.java"), []byte(manual.Blocks(t, "java/README.md", "", "java")[0]), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	urls := strings.NewReplacer(":8101", ":1", ":8102", ":2", "http://127.0.0.1:8103", servertest.Start(t).URL())
-	commands := urls.Replace(manual.Blocks(t, "java/README.md", "", "sh")[0])
+	setup := strings.NewReplacer(" java ", " java -XX:ActiveProcessorCount=8 ", ":8101", ":1", ":8102", ":2",
+		"http://127.0.0.1:8103", servertest.Start(t).URL())
+	commands := setup.Replace(manual.Blocks(t, "java/README.md", "", "sh")[0])
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	for range 2 {
@@ -37,13 +38,14 @@ func TestJavaReadme(t *testing.T) {
 }
 
 // TestJavaRareCases: the client neither hides a write's outcome, nor watches a replaced cluster for ever.
+// All cases run while the common pool is busy, which Java uses only with more than two cores.
 func TestJavaRareCases(t *testing.T) {
 	need.Program(t, "javac")
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-c", `export CLASSPATH=$0$(printf ':/usr/share/java/jackson-%s.jar' core databind annotations) &&
-		javac -d "$0" java/Tally.java testdata/RareCases.java && exec java RareCases`, t.TempDir())
-	want := "no scheme: IllegalArgumentException\nwatch: Refused\nwrite: Refused\nwrite with hidden attempts: OutcomeUnknown\n"
+		javac -d "$0" java/Tally.java testdata/RareCases.java && exec java -XX:ActiveProcessorCount=8 RareCases`, t.TempDir())
+	want := "no scheme: IllegalArgumentException\nwatch: Refused\nstalled write: OutcomeUnknown\nwrite: Refused\nwrite with hidden attempts: OutcomeUnknown\n"
 	if output, err := cmd.CombinedOutput(); err != nil || string(output) != want {
 		t.Fatalf("%v\n%s", err, output)
 	}

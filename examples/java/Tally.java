@@ -23,6 +23,8 @@ import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicLong;
@@ -88,6 +90,13 @@ public final class Tally {
   // A retry must have the same body, but the order of a Map.of differs between processes.
   private static final ObjectMapper JSON =
       new ObjectMapper().enable(SerializationFeature.ORDER_MAP_ENTRIES_BY_KEYS);
+  // HttpClient.sendAsync would deliver each response through the common pool, which other work of
+  // the program can occupy. These threads end after a minute without work.
+  private static final ExecutorService SENDERS = Executors.newCachedThreadPool(task -> {
+    var thread = new Thread(task, "tally-sender");
+    thread.setDaemon(true);
+    return thread;
+  });
 
   // With HTTP/1.1, a cancelled request closes its connection, so no retry uses a dead one.
   private final HttpClient http = HttpClient.newBuilder()
@@ -241,7 +250,7 @@ public final class Tally {
     if (clusterId.get() != null) request.header("X-Tally-Cluster", clusterId.get());
 
     // HttpRequest's own timeout ends with the headers, so a node could still hang in the body.
-    var response = http.sendAsync(request.build(), HttpResponse.BodyHandlers.ofByteArray());
+    var response = SENDERS.submit(() -> http.send(request.build(), HttpResponse.BodyHandlers.ofByteArray()));
     Attempt attempt;
     try {
       attempt = interpret(response.get(allowed.toMillis(), TimeUnit.MILLISECONDS));

@@ -1,8 +1,13 @@
 import com.sun.net.httpserver.HttpServer;
+import java.net.InetAddress;
 import java.net.InetSocketAddress;
+import java.net.ServerSocket;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ForkJoinPool;
+import java.util.concurrent.Semaphore;
 
 /** Prints what the Java example throws in cases that a healthy cluster does not produce. */
 public final class RareCases {
@@ -10,6 +15,7 @@ public final class RareCases {
       "{\"type\":\"urn:tally:error:wrong_cluster\",\"code\":\"wrong_cluster\",\"definite\":true}";
 
   public static void main(String[] args) throws Exception {
+    occupyCommonPool();
     var node = HttpServer.create(new InetSocketAddress("127.0.0.1", 0), 0);
     node.createContext("/", exchange -> {
       exchange.sendResponseHeaders(421, WRONG_CLUSTER.length());
@@ -27,10 +33,41 @@ public final class RareCases {
     });
     node.stop(0);
 
+    writeToStalledNode();
+
     var unconnected = new Tally(List.of(url), () -> "", Duration.ZERO);
     print("write", () -> unconnected.batch(List.of()));
     System.setProperty("jdk.httpclient.enableAllMethodRetry", "true");
     print("write with hidden attempts", () -> unconnected.batch(List.of()));
+  }
+
+  /** Blocks every thread of the common pool for good, as slow jobs of a program would. */
+  private static void occupyCommonPool() throws InterruptedException {
+    int threads = ForkJoinPool.getCommonPoolParallelism();
+    // With one thread, CompletableFuture does not use the pool.
+    if (threads < 2) throw new IllegalStateException("run with -XX:ActiveProcessorCount=8");
+    var started = new CountDownLatch(threads);
+    for (int i = 0; i < threads; i++) {
+      ForkJoinPool.commonPool().execute(() -> {
+        started.countDown();
+        new Semaphore(0).acquireUninterruptibly();
+      });
+    }
+    started.await();
+  }
+
+  /** Returns only if the client closes the connection of a response that stops in its body. */
+  private static void writeToStalledNode() throws Exception {
+    try (var node = new ServerSocket(0, 1, InetAddress.getByName("127.0.0.1"))) {
+      var tally = new Tally(List.of("http://127.0.0.1:" + node.getLocalPort()), () -> "", Duration.ZERO);
+      var writer = new Thread(() -> print("stalled write", () -> tally.batch(List.of())));
+      writer.start();
+      try (var connection = node.accept()) {
+        connection.getOutputStream().write("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{".getBytes());
+        connection.getInputStream().readAllBytes();
+      }
+      writer.join();
+    }
   }
 
   private static void print(String name, Callable<?> call) {

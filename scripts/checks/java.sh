@@ -13,7 +13,7 @@ export TALLY_TOKEN
 under_faults() { # $1: folder of the classes, then flags of jepsen-lite
   scripts/jepsen-lite.sh --out "$TEST_WORK/$1-run" --time 30s --interval 3s --lose-responses 6s \
     --node-flags "--identity jwt --jwt-secret-file $secret" \
-    --exec "java -cp $TEST_WORK/$1$jackson UnderFaults $secret" "${@:2}"
+    --exec "java -XX:ActiveProcessorCount=8 -cp $TEST_WORK/$1$jackson UnderFaults $secret" "${@:2}"
 }
 
 compile java examples/java/Tally.java examples/testdata/UnderFaults.java
