@@ -6,6 +6,8 @@ const groupID = '@TGS#aRoom'
 const key = 'likes'
 const LOG_LINES_MAX = 20
 const RETRY_MS = 1000
+const CHECK_INTERVAL_MS = 5000
+const CHECK_TIMEOUT_MS = 5000 // longer than an election
 
 /** @type {(id: string) => any} */
 const $ = (id) => document.getElementById(id)
@@ -56,6 +58,18 @@ async function enter() {
   onClick('decrease', async (value) => (await tim.decreaseGroupCounter({ groupID, key, value })).data.value)
   document.querySelector('fieldset')?.removeAttribute('disabled')
   countWaiting(0)
+
+  // If the nodes hang, NET_STATE_CHANGE comes only after several attempts have timed out. A read notices it sooner.
+  for (;;) {
+    await pause(CHECK_INTERVAL_MS)
+    connected = await tim.getGroupCounters({ groupID, timeout: CHECK_TIMEOUT_MS }).then(() => true, (error) => error.reason === 'rate_limited')
+    showConnection()
+  }
+}
+
+/** @param {number} ms */
+function pause(ms) {
+  return new Promise((resolve) => setTimeout(resolve, ms))
 }
 
 /**
@@ -71,7 +85,7 @@ async function keepTrying(step) {
     } catch (error) {
       console.error(error)
       showOutage(true)
-      await new Promise((resolve) => setTimeout(resolve, RETRY_MS))
+      await pause(RETRY_MS)
     }
   }
 }
@@ -106,7 +120,7 @@ async function withinRateLimit(call) {
       return await call()
     } catch (/** @type {any} */ error) {
       if (error.reason !== 'rate_limited') throw error
-      await new Promise((resolve) => setTimeout(resolve, error.retryAfterMs ?? 1000))
+      await pause(error.retryAfterMs ?? RETRY_MS)
     }
   }
 }

@@ -57,6 +57,14 @@ test('the chat room shows each call in two windows, and counts 40 fast taps', sk
     assert.deepEqual([dialogs, await bob.locator('#problems').textContent()], [['beforeunload'], ''])
   })
 
+  await t.test('an idle page notices frozen nodes within 20 seconds, and their return', async (t) => {
+    const thaw = (await starting).freeze()
+    t.after(thaw)
+    await ann.getByText('the number may be old').waitFor({ timeout: 20_000 })
+    thaw()
+    await ann.getByText('the number may be old').waitFor({ state: 'detached' })
+  })
+
   await t.test('a page that is opened during an outage enters the room afterwards', async (t) => {
     const thaw = (await starting).freeze()
     t.after(thaw)

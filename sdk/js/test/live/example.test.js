@@ -59,6 +59,12 @@ function placesOfButtons() {
   })
 }
 
+/** Runs in a page, and returns the different states of its buttons. */
+function looksOfButtons() {
+  const lookOf = (/** @type {Element} */ button) => `${button.matches(':disabled') ? 'disabled' : 'enabled'}, ${Number(getComputedStyle(button).opacity) < 0.6 ? 'dimmed' : 'bright'}`
+  return [...new Set([...document.querySelectorAll('main button')].map(lookOf))]
+}
+
 /**
  * Waits until all pages show these texts.
  *
@@ -289,8 +295,10 @@ test('the live stream counts each of three users once, while the leader is kille
     await page.locator('#me').getByText('Dee').waitFor()
     await shows([page], { outage: 'The numbers are not available right now. The page keeps trying.' })
     assert.equal(await page.getByRole('dialog').count(), 0)
+    assert.deepEqual(await page.evaluate(looksOfButtons), ['disabled, dimmed'])
     thaw()
     await shows([page], { outage: '', likes: '1', pressed: 'The lake ♥', wallet: '270 coins left' })
+    await page.waitForFunction(`String((${looksOfButtons})()) === 'enabled, bright'`)
     await delivered()
   })
 
