@@ -29,6 +29,13 @@ schedule() { # a command
   report
 }
 
+# list_checks prints the checks that a command would run, one on each line.
+list_checks() { # a command, as for schedule
+  local name planned="" planning=yes
+  "$@"
+  for name in $planned; do echo "$name"; done
+}
+
 all_checks() {
   local file
   for file in scripts/checks/*.sh; do printf '%s ' "$(basename "$file" .sh)"; done
