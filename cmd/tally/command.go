@@ -120,7 +120,10 @@ func (p *program) root(c *cobra.Command, args []string) error {
 		return c.Help()
 	}
 	text := fmt.Sprintf("unknown command %q", args[0])
-	if near := commandsNear(c, strings.ToLower(args[0])); len(near) > 0 {
+	if word := strings.ToLower(args[0]); word == "revoke" {
+		// The nearest command is "remove", which would remove a member of the cluster.
+		text += "; to revoke tokens, list their user in the --revoked-tokens-file of every node, and send the nodes SIGHUP"
+	} else if near := commandsNear(c, word); len(near) > 0 {
 		text += fmt.Sprintf("; did you mean \"%s\"?", strings.Join(near, `" or "`))
 	}
 	return usagef("%s\nAll commands: tally --help", text)
