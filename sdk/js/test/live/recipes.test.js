@@ -118,7 +118,8 @@ async function run({ queue, ...setting }, recipe, result = 'undefined') {
   /** @type {string[]} */
   const printed = []
   const console = { log: (/** @type {unknown[]} */ ...parts) => printed.push(format(...parts)), warn: assert.fail }
-  const names = { ...setting, console, fetch: queue.fetch, serviceToken: SERVICE_TOKEN }
+  // Some builds of Node.js have no Temporal.
+  const names = { ...setting, console, Temporal: undefined, fetch: queue.fetch, serviceToken: SERVICE_TOKEN }
   const value = await Function(...Object.keys(names), `return (async () => {\n${code}\nreturn ${result}})()`)(...Object.values(names))
   assert.notEqual(printed.length, 0)
   assert.deepEqual(printed, [...code.matchAll(/^console\.log.* \/\/ (.*)$/gm)].map(([, output]) => output))
@@ -169,10 +170,24 @@ test('a room that is still open', needsCluster, async (t) => {
     assert.equal(await cheer('battle:2', 'red', { ...rose, id: 'late', coins: 1 }), 'condition_failed')
   })
 
+  await t.test('the IDs of gifts and refunds last as long as that of the opening', async () => {
+    const remembered = async (/** @type {string} */ group, /** @type {string} */ id) => {
+      const { message } = await setting.service.increase(group, 'coins', { value: 0, once: id }).then(() => assert.fail(id), (error) => error)
+      return Date.parse(/until (\S+Z)/.exec(message)?.[1] ?? '')
+    }
+    const opening = await remembered('room:1', 'open')
+    for (const id of ['payment:17', 'gift:tap-1', 'refund:tap-1']) assert.ok(await remembered('wallet:ann', id) >= opening, id)
+  })
+
   await t.test('boards follow the local calendar', () => {
     const [summer, winter] = ['2030-10-27T00:30:00Z', '2030-10-27T01:30:00Z'].map((time) => boardsAt(time, 'Europe/Berlin'))
     assert.deepEqual([summer.hour, winter.hour, summer.day], ['board:2030-10-27T2+02:00', 'board:2030-10-27T2+01:00', winter.day])
     assert.equal(boardsAt('2030-12-31T12:00:00Z', 'Europe/Berlin').week, 'board:2031-W1')
+    for (const [time, zone, names] of [
+      ['2027-01-03T23:59:59Z', 'UTC', 'board:2027-01-03T23+00:00 board:2027-01-03 board:2026-W53'],
+      ['2027-01-03T18:15:00Z', 'Asia/Kathmandu', 'board:2027-01-04T0+05:45 board:2027-01-04 board:2027-W1'],
+      ['2030-01-07T03:00:00Z', 'America/St_Johns', 'board:2030-01-06T23-03:30 board:2030-01-06 board:2030-W1'],
+    ]) assert.equal(Object.values(boardsAt(time, zone)).join(' '), names)
   })
 })
 
