@@ -96,6 +96,16 @@ func (r Reading) Value(key string) int64 {
 	return 0
 }
 
+// Contribution returns the user's contribution to a counter, or 0 if the reading does not have it.
+func (r Reading) Contribution(key string) int64 {
+	for _, one := range r.Contributions {
+		if one.Key == key {
+			return one.Value
+		}
+	}
+	return 0
+}
+
 // GroupPage is one page of the list of groups, sorted bytewise by ID.
 type GroupPage struct {
 	// Revision is the revision at which the listing began. A page is not read atomically, so a

@@ -93,17 +93,17 @@ func (s *state) contributors(n counter.Name, q *counter.RankQuery, users []strin
 	return page
 }
 
-// One call of FindContributions looks at up to findStepsMax times findStepCounters counters. It
-// releases the lock after each step, so that changes do not wait long.
+// One call of FindContributions makes up to findStepsMax steps of findStepSeeks seeks, each of which
+// skims a bounded number of pages. It releases the lock after each step, so that changes do not wait long.
 const (
-	findStepCounters = 100
-	findStepsMax     = 500
+	findStepSeeks = 5
+	findStepsMax  = 2000
 )
 
 // FindContributions returns up to limit counters to which the user has contributed. after is "" for
 // the first call, then the Cursor of the previous one. No index leads from users to counters,
-// because it would take more memory than the contributions, so this visits every counter that has
-// any.
+// because deleting a counter would then have to visit its contributions. So this skims the keys of all
+// contributions, which end with their user, and an exact lookup decides wherever the skimming stops.
 func (m *Machine) FindContributions(user, after string, limit int) counter.NamePage {
 	page := counter.NamePage{More: true, Cursor: after}
 	for step := 0; step < findStepsMax && page.More && len(page.Names) < limit; step++ {
@@ -115,9 +115,9 @@ func (m *Machine) FindContributions(user, after string, limit int) counter.NameP
 func (m *Machine) findSome(page *counter.NamePage, user string, limit int) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	l := &m.state.contributions
-	for range findStepCounters {
-		key, _ := l.shares.Seek([]byte(page.Cursor))
+	l, suffix := &m.state.contributions, wire.AppendText(nil, user)
+	for range findStepSeeks {
+		key := l.shares.SeekSuffix([]byte(page.Cursor), suffix)
 		if page.More = key != nil; !page.More || len(page.Names) == limit {
 			return
 		}
