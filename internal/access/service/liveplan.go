@@ -91,7 +91,7 @@ func (s *Service) permitPresence(c *Caller, p *query.Part) (*live.Renewal, *coun
 	case c.Principal.UnderRules():
 		return nil, counter.Errorf(counter.Forbidden, "presence needs a duration after which a viewer is gone; in --user-rules-file, give the counter %q a rule with a ttl, such as ttl: 30s", p.Key).WithParam("Authorization")
 	}
-	return nil, counter.Errorf(counter.InvalidRequest, `presence needs a duration after which a viewer is gone; add "ttl":"30s" to the part`).WithParam("ttl")
+	return nil, counter.Errorf(counter.InvalidRequest, "presence needs a duration after which a viewer is gone; give the part a ttl, such as 30s").WithParam("ttl")
 }
 
 // checkAgain returns an error if new rules or a new token change what the caller gets.

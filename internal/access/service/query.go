@@ -72,7 +72,7 @@ func (s *Service) checkQuery(c *Caller, parts []query.Part) *counter.Error {
 		entries += parts[i].Entries()
 	}
 	if entries > query.EntriesMax {
-		return counter.Errorf(counter.InvalidRequest, "the parts ask for %d entries of rankings, and %d are allowed; lower \"limit\", or send several queries", entries, query.EntriesMax).WithParam("reads")
+		return counter.Errorf(counter.InvalidRequest, "the parts ask for %d entries of rankings, and %d are allowed; lower their limits, or send several queries", entries, query.EntriesMax).WithParam("reads")
 	}
 	return nil
 }
