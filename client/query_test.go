@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -50,6 +51,25 @@ func TestQuery(t *testing.T) {
 		_, err = c.Query(ctx, client.Part{Group: "\xff"})
 		wantEqual(t, errors.Is(err, counter.InvalidRequest), true)
 	})
+}
+
+func TestQueryWithoutPartsReturnsNothing(t *testing.T) {
+	node := serve(t, hang)
+	c := dial(t, nil, node)
+	wantEqual(t, got(c.Query(t.Context()))(t), client.QueryResult{})
+	wantEqual(t, got(c.QueryStale(t.Context()))(t), client.QueryResult{})
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var errs []error
+	for result, err := range c.Live(ctx) {
+		wantEqual(t, result, client.QueryResult{})
+		errs = append(errs, err)
+		cancel()
+	}
+	if len(errs) != 2 || errs[0] != nil || !errors.Is(errs[1], context.Canceled) {
+		t.Errorf("the live query yielded %v", errs)
+	}
+	wantEqual(t, len(node.requests()), 0)
 }
 
 func TestLiveContinuesWhileNodesCrash(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"math"
 	"reflect"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -84,6 +85,60 @@ func TestContributions(t *testing.T) {
 			wantEqual(t, got(c.Withdraw(ctx, group, "bob", name))(t).Outcomes[0].Contributions, want[1:])
 			wantEqual(t, got(c.WithdrawAll(ctx, name))(t), 1)
 			wantEqual(t, got(c.Counter(group, "no").Get(ctx))(t), 0)
+		}
+	})
+}
+
+func TestListOfKeysNeverWidensARemoval(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, cluster *clustertest.Cluster) {
+		c, ctx := dialCluster(t, cluster, "client"), t.Context()
+		got(c.Contribute(ctx, "room", "bob", amounts{"coins": 7}))(t)
+		got(c.Contribute(ctx, "room", "ann", amounts{"hearts": 3, "likes": -1, "coins": 50}))(t)
+		mine := func() []int64 {
+			r := got(c.Contributions(ctx, "room", "ann"))(t)
+			return []int64{r.Contribution("hearts"), r.Contribution("likes"), r.Contribution("coins"), r.Contribution("missing")}
+		}
+		for _, keys := range [][]string{nil, {}, {""}, {"hearts", ""}} {
+			if withdrawn, err := c.WithdrawAllKeys(ctx, "ann", keys); withdrawn != 0 || err == nil {
+				t.Errorf("with the keys %q: %d, %v", keys, withdrawn, err)
+			}
+		}
+		wantEqual(t, mine(), []int64{3, -1, 50, 0})
+		wantEqual(t, got(c.WithdrawAllKeys(ctx, "ann", []string{"hearts", "likes"}))(t), 2)
+		wantEqual(t, mine(), []int64{0, 0, 50, 0})
+	})
+}
+
+func TestRankingOfParents(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, cluster *clustertest.Cluster) {
+		c, ctx := dialCluster(t, cluster, "client"), t.Context()
+		must(c.DeclareRanking(ctx, counter.Ranking{Name: "comments", Prefix: "c/*/", Key: "score"}))
+		for i := range int64(20) {
+			got(c.Set(ctx, fmt.Sprintf("c/%d/a", i), amounts{"score": i}))(t)
+		}
+		want := func(i int64) []counter.RankEntry {
+			return []counter.RankEntry{{ID: fmt.Sprintf("c/%d/a", i), Value: i, Rank: 1}}
+		}
+		var calls sync.WaitGroup // concurrent reads share a query, which a wrong prefix must not fail
+		for i := range int64(20) {
+			calls.Go(func() {
+				page, err := c.Ranking(ctx, "comments", counter.RankQuery{Prefix: fmt.Sprintf("c/%d/", i)})
+				wantEqual(t, []any{page.Entries, page.Sum == nil, err}, []any{want(i), true, nil})
+			})
+			calls.Go(func() {
+				_, wrong := c.Ranking(ctx, "comments", counter.RankQuery{Prefix: []string{"", "c/1", "c/\n/"}[i%3]})
+				_, misplaced := c.Contributors(ctx, "c/1/a", "score", counter.RankQuery{Prefix: "c/1/"})
+				wantEqual(t, errors.Is(wrong, counter.InvalidRequest) && errors.Is(misplaced, counter.InvalidRequest), true)
+			})
+		}
+		calls.Wait()
+		wantEqual(t, got(c.Query(ctx, client.Part{Ranking: "comments", Prefix: "c/2/"}))(t).Results[0].Page.Entries, want(2))
+		for page, err := range c.WatchRanking(ctx, "comments", counter.RankQuery{Prefix: "c/3/"}) {
+			if got(page, err)(t).Count == 2 {
+				break
+			}
+			wantEqual(t, page.Entries, want(3))
+			got(c.Set(ctx, "c/3/b", amounts{"score": 0}))(t)
 		}
 	})
 }

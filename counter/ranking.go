@@ -1,6 +1,9 @@
 package counter
 
-import "math/big"
+import (
+	"math/big"
+	"strings"
+)
 
 // Limits of rankings. The state machine depends on RankingsMax, so changing it requires a new
 // cluster level.
@@ -12,10 +15,30 @@ const (
 )
 
 // Ranking declares a ranking of the groups whose IDs begin with Prefix, by their counter Key.
+//
+// A prefix that ends with * and a separator, such as "comment:*:", ranks each parent separately. The
+// parent of a group is its ID up to the first separator after "comment:", such as "comment:42:". A
+// group without that separator is not ranked. RankQuery.Prefix says which parent to read.
 type Ranking struct {
 	Name   string
 	Prefix string
 	Key    string
+}
+
+// Split returns the text with which the IDs of all ranked groups begin, and the separator with which
+// each parent ends. The separator is 0 if the ranking has no parents.
+func (r *Ranking) Split() (base string, separator byte) {
+	if base, rest, _ := strings.Cut(r.Prefix, "*"); len(rest) == 1 && IsSeparator(rest[0]) {
+		return base, rest[0]
+	}
+	return r.Prefix, 0
+}
+
+// IsSeparator reports whether a parent can end with c, which is true of the space and of all ASCII
+// punctuation except *.
+func IsSeparator(c byte) bool {
+	isAlphanumeric := '0' <= c && c <= '9' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+	return ' ' <= c && c <= '~' && c != '*' && !isAlphanumeric
 }
 
 // Check returns an error if the ranking cannot be declared.
@@ -29,6 +52,9 @@ func (r *Ranking) Check() *Error {
 	if err := CheckPrefix(r.Prefix); err != nil {
 		return err
 	}
+	if _, separator := r.Split(); separator == 0 && strings.Contains(r.Prefix, "*") {
+		return Errorf(InvalidRequest, "the prefix %s has a * in the wrong place; to rank each parent separately, end the prefix with its only * and one separator, as in comment:*:", quote(r.Prefix)).WithParam("prefix")
+	}
 	if err := CheckKey(r.Key); err != nil {
 		return err.WithParam("key")
 	}
@@ -39,6 +65,14 @@ func (r *Ranking) Check() *Error {
 func CheckRankingName(name string) *Error {
 	if name == "" || name == "." || name == ".." || !isName(name) {
 		return Errorf(InvalidRequest, "the name of a ranking must be 1 to %d bytes of UTF-8 without control characters, and neither \".\" nor \"..\"", GroupBytesMax).WithParam("name")
+	}
+	return nil
+}
+
+// CheckParent returns an error if no ranking can have this parent.
+func CheckParent(prefix string) *Error {
+	if prefix == "" || !isName(prefix) {
+		return Errorf(InvalidRequest, "the prefix must be 1 to %d bytes of UTF-8 without control characters; name one parent, such as comment:42:", GroupBytesMax).WithParam("prefix")
 	}
 	return nil
 }
@@ -64,6 +98,9 @@ type RankQuery struct {
 	Around string
 	// After is the Cursor of the previous page.
 	After string
+	// Prefix is the parent to read, such as "comment:42:". A [Ranking] with parents requires it, and
+	// all other rankings refuse it.
+	Prefix string
 }
 
 // rankCursorBytesMin is the size of the value with which each cursor begins.
@@ -95,13 +132,14 @@ type RankEntry struct {
 // smaller ID.
 type RankPage struct {
 	Revision uint64
-	Count    int // entries in the whole ranking
+	Count    int // entries in the whole ranking, or in the parent
 	Entries  []RankEntry
 	More     bool   // there are entries after these
 	Cursor   string // where the next page begins, if More is set; any bytes
 	Quota    *Quota // see Reading.Quota
 
-	// Only for a ranking of groups: its declaration, and the sum of all values.
+	// Only for a ranking of groups: its declaration, and the sum of all values. The page of a parent
+	// has that parent as its prefix, and its Sum is nil.
 	Ranking Ranking
 	Sum     *big.Int
 }

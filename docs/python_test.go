@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"tally/client"
+	"tally/counter"
 	"tally/internal/launch"
 	"tally/internal/testkit/manual"
 	"tally/internal/testkit/need"
@@ -29,6 +30,21 @@ const pythonPage = "using/python.md"
 // python returns the arguments that run a program with the client of this checkout.
 func python(program string) []string {
 	return []string{"-B", "-u", "-c", "import sys; sys.path.insert(0, '../sdk/python')\n" + program}
+}
+
+func TestPythonReadsAParent(t *testing.T) {
+	need.Program(t, "python3")
+	node := servertest.Start(t)
+	check(t, node.Client().DeclareRanking(t.Context(), counter.Ranking{Name: "comments", Prefix: "comment:*:", Key: "score"}))
+	program := fmt.Sprintf(`from tally_sdk import Client
+tally = Client([%q])
+tally.set("comment:1:a", "score", 0)
+tally.set("comment:2:a", "score", 5)
+print(tally.query({"ranking": "comments", "prefix": "comment:1:"})["results"][0]["entries"])`, node.URL())
+	output, err := exec.CommandContext(t.Context(), "python3", python(program)...).CombinedOutput()
+	if want := "[{'group': 'comment:1:a', 'value': 0, 'rank': 1}]\n"; err != nil || string(output) != want {
+		t.Errorf("got %s, %v, want %s", output, err, want)
+	}
 }
 
 // pip upgrades an installation from Git only if the version in pyproject.toml has changed.

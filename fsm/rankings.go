@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"math/big"
 	"math/bits"
 	"slices"
@@ -31,7 +32,10 @@ type rankings struct {
 // ranking has an entry for each counter that matches its declaration and has not expired.
 type ranking struct {
 	counter.Ranking
-	entries  sorted.Map // rank keys; see ranks.go
+	base      string // base and separator are the results of Split
+	separator byte
+
+	entries  sorted.Map // the result of parentOf, followed by a rank key; see ranks.go
 	expiring sorted.Map // time uint64 and group ID, for the entries whose counters expire
 	high     int64      // the sum of the values is high<<64 + low
 	low      uint64
@@ -40,6 +44,18 @@ type ranking struct {
 	// Until the ranking is built, it covers only the groups whose IDs are less than next.
 	built bool
 	next  string
+}
+
+// parentOf returns the parent of a group without r.base, and whether the ranking covers the group. In
+// a ranking without parents, all groups have the parent "". No parent begins with another, so the
+// entries of each are next to each other.
+func (r *ranking) parentOf(id string) (_ string, covered bool) {
+	rest, covered := strings.CutPrefix(id, r.base)
+	if !covered || r.separator == 0 {
+		return "", covered
+	}
+	end := strings.IndexByte(rest, r.separator) + 1
+	return rest[:end], end > 0
 }
 
 func (r *rankings) find(name string) (at int, found bool) {
@@ -77,11 +93,12 @@ func (r *rankings) declare(d counter.Ranking) *counter.Error {
 		r.hash -= rankingHash(&r.list[at].Ranking)
 		r.list = slices.Delete(r.list, at, at+1)
 	case d.Key != "" && len(r.list) == counter.RankingsMax:
-		return counter.Errorf(counter.TooManyRankings, "the cluster has %d rankings, which is the limit; delete one", counter.RankingsMax)
+		return counter.Errorf(counter.TooManyRankings, "the cluster has %d rankings, which is the limit; delete one, or let one ranking serve many parents with a prefix such as comment:*:", counter.RankingsMax)
 	}
 	if r.declared++; d.Key != "" {
 		d = counter.Ranking{Name: strings.Clone(d.Name), Prefix: strings.Clone(d.Prefix), Key: strings.Clone(d.Key)}
-		r.list = slices.Insert(r.list, at, &ranking{Ranking: d, next: d.Prefix})
+		base, separator := d.Split()
+		r.list = slices.Insert(r.list, at, &ranking{Ranking: d, base: base, separator: separator, next: base})
 		r.hash += rankingHash(&d)
 	}
 	return nil
@@ -90,7 +107,7 @@ func (r *rankings) declare(d counter.Ranking) *counter.Error {
 // update follows a change of a group.
 func (r *rankings) update(id string, old, g groups.Group) {
 	for _, one := range r.list {
-		if !strings.HasPrefix(id, one.Prefix) || !one.built && id >= one.next {
+		if !strings.HasPrefix(id, one.base) || !one.built && id >= one.next {
 			continue
 		}
 		before, had := old.Cell(one.Key)
@@ -105,8 +122,12 @@ func (r *rankings) update(id string, old, g groups.Group) {
 }
 
 func (r *ranking) add(id string, c groups.Cell) {
+	parent, covered := r.parentOf(id)
+	if !covered {
+		return
+	}
 	var b keyBuffer
-	r.entries.Put(appendRankKey(b[:0], c.Value, c.ModRevision, 0, id), nil)
+	r.entries.Put(appendRankKey(append(b[:0], parent...), c.Value, c.ModRevision, 0, id), nil)
 	sorted.MoveDeadline(&r.expiring, id, 0, c.ExpiresMs)
 	r.changes++
 	var carry uint64
@@ -117,7 +138,8 @@ func (r *ranking) add(id string, c groups.Cell) {
 // remove removes the entry of a counter, unless that was done when the counter expired.
 func (r *ranking) remove(id string, c groups.Cell) {
 	var b keyBuffer
-	if !r.entries.Delete(appendRankKey(b[:0], c.Value, c.ModRevision, 0, id)) {
+	parent, covered := r.parentOf(id)
+	if !covered || !r.entries.Delete(appendRankKey(append(b[:0], parent...), c.Value, c.ModRevision, 0, id)) {
 		return
 	}
 	sorted.MoveDeadline(&r.expiring, id, c.ExpiresMs, 0)
@@ -157,7 +179,7 @@ func (s *state) buildRankings() {
 		r.changes++ // it may be ready after this step
 		for key := range s.groups.IDs.Above([]byte(r.next), s.timeMs) {
 			id := string(key)
-			if !strings.HasPrefix(id, r.Prefix) {
+			if !strings.HasPrefix(id, r.base) {
 				break
 			}
 			if left == 0 {
@@ -210,19 +232,39 @@ func (s *state) ranking(name string, q *counter.RankQuery, ids []string) (counte
 		return counter.RankPage{}, counter.Errorf(counter.RankingNotFound, "there is no ranking %s; declare it first", strconv.Quote(name))
 	}
 	r := s.rankings.list[at]
+	parent, err := r.parentToRead(q.Prefix)
+	if err != nil {
+		return counter.RankPage{}, err
+	}
 	page := counter.RankPage{Revision: s.appliedIndex, Ranking: r.Ranking}
+	page.Ranking.Prefix = cmp.Or(q.Prefix, r.Prefix) // permissions are checked for this prefix
 	if !r.ready(s.timeMs) {
 		err := counter.Errorf(counter.RankingNotReady, "this node is still building the ranking %s; try again soon, or ask another node", strconv.Quote(name))
 		err.RetryAfter = time.Second
 		return page, err
 	}
-	page.Sum = big.NewInt(r.high)
-	page.Sum.Add(page.Sum.Lsh(page.Sum, 64), new(big.Int).SetUint64(r.low))
-	newRanks(&r.entries, nil).choose(&page, q, ids, func(id string) []byte {
-		if c, found := s.groups.Get(groups.NameOf(id)).Cell(r.Key); found && !c.Expired(s.timeMs) && strings.HasPrefix(id, r.Prefix) {
+	if r.separator == 0 {
+		page.Sum = big.NewInt(r.high)
+		page.Sum.Add(page.Sum.Lsh(page.Sum, 64), new(big.Int).SetUint64(r.low))
+	}
+	newRanks(&r.entries, slices.Clip([]byte(parent))).choose(&page, q, ids, func(id string) []byte {
+		if c, found := s.groups.Get(groups.NameOf(id)).Cell(r.Key); found && !c.Expired(s.timeMs) && strings.HasPrefix(id, page.Ranking.Prefix) {
 			return appendRankKey(nil, c.Value, c.ModRevision, 0, id)
 		}
 		return nil
 	})
 	return page, nil
+}
+
+// parentToRead returns the parent that a read names with prefix, in the form of parentOf. Its errors
+// do not show the declaration, because the caller's permissions have not been checked.
+func (r *ranking) parentToRead(prefix string) (string, *counter.Error) {
+	parent, covered := r.parentOf(prefix)
+	switch {
+	case r.separator == 0 && prefix != "":
+		return "", counter.Errorf(counter.InvalidRequest, "the ranking %q has no parents; leave the prefix out, or declare the ranking with a prefix such as comment:*:", r.Name).WithParam("prefix")
+	case r.separator != 0 && (!covered || prefix != r.base+parent):
+		return "", counter.Errorf(counter.InvalidRequest, "the ranking %q ranks each parent separately; set the prefix to one whole parent, such as comment:42: if the ranking was declared with comment:*:", r.Name).WithParam("prefix")
+	}
+	return parent, nil
 }

@@ -28,6 +28,12 @@ func (c *call) readRanking() *counter.Error {
 // readRanks replies with the page that read returns, or starts a live query of the part.
 func (c *call) readRanks(p query.Part, read func(counter.RankQuery) (counter.RankPage, *counter.Error)) (err *counter.Error) {
 	p.Page = counter.RankQuery{Limit: cmp.Or(c.query.limit, query.DefaultLimit), Ascending: c.query.ascending, Around: c.query.around}
+	if c.query.prefix != nil {
+		p.Page.Prefix = *c.query.prefix
+		if err := counter.CheckParent(p.Page.Prefix); err != nil {
+			return err
+		}
+	}
 	const onlyTop = "only the top of a ranking can be watched here; leave %s out"
 	switch live := c.wantsLive(); {
 	case live && c.query.around != "":

@@ -112,7 +112,7 @@ func routes() []route {
 		{name: "createGuest", method: POST, path: "/v1/guests", action: anyone, class: reads, handle: (*call).createGuest},
 
 		{name: "listContributors", method: GET, path: one + "/contributions", action: identity.ReadCounters, class: reads, query: rankQuery, handle: (*call).listContributors},
-		{name: "readRanking", method: GET, path: ranking, action: identity.ReadCounters, class: reads, query: rankQuery, handle: (*call).readRanking},
+		{name: "readRanking", method: GET, path: ranking, action: identity.ReadCounters, class: reads, query: append(q("prefix"), rankQuery...), handle: (*call).readRanking},
 		{name: "declareRanking", method: PUT, path: ranking, action: identity.ManageRankings, class: administers, body: jsonBody, handle: (*call).declareRanking},
 		{name: "deleteRanking", method: DELETE, path: ranking, action: identity.ManageRankings, class: administers, handle: (*call).deleteRanking},
 		{name: "listRankings", method: GET, path: "/v1/rankings", action: identity.ManageRankings, class: reads, handle: (*call).listRankings},

@@ -109,7 +109,13 @@ names. This takes several steps. If it fails, some may have been removed: run it
 
 func (p *program) withdrawAll(ctx context.Context, user string, keys []string) error {
 	return p.with(func(calls *client.Client) error {
-		withdrawn, err := calls.WithdrawAll(ctx, user, keys...)
+		var withdrawn int
+		var err error
+		if len(keys) == 0 {
+			withdrawn, err = calls.WithdrawAll(ctx, user)
+		} else {
+			withdrawn, err = calls.WithdrawAllKeys(ctx, user, keys)
+		}
 		if err != nil {
 			return err
 		}

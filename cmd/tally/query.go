@@ -23,8 +23,8 @@ func (p *program) queryCommand() *cobra.Command {
 		Use:   "query [GROUP...]",
 		Short: "Read many groups and rankings at once, or run a live query",
 		Long: `Read many groups and rankings with one request, all at one revision. The parts of the query are each
-GROUP, followed by its --contributors, --hold and --present, and then each --ranking. For other queries, --file
-takes the JSON of POST /v1/query, {"reads": [...]}, or only the array.
+GROUP, followed by its --contributors, --hold and --present, and then each --ranking, once for each
+--prefix. For other queries, --file takes the JSON of POST /v1/query, {"reads": [...]}, or only the array.
 
 The output has one line per value: index of the part, type (counter, contribution, contributor, ranking, hold, present,
 empty or error), group, key, user or hold, value, and rank. If a part is refused, or a hold does not exist,
@@ -34,6 +34,7 @@ With --live, the parts that change are printed again, followed by an empty line.
 line contains all results, and the indexes of the parts that changed.`,
 		Example: `  tally query post:1 post:2 --key likes --for ann
   tally query live:1 --contributors gifts --ranking busiest --limit 5 --live
+  tally query --ranking comments --prefix comment:41: --prefix comment:42:
   echo '[{"group":"live:1","contributors":"gifts","users":["ann","bob"]}]' | tally query --file -`,
 		ValidArgsFunction: p.completeGroups,
 	}
@@ -43,6 +44,7 @@ line contains all results, and the indexes of the parts that changed.`,
 	c.Flags().StringArrayVar(&f.contributors, "contributors", nil, "also read the top contributors to this `counter` in each group; repeatable")
 	c.Flags().StringArrayVar(&f.holds, "hold", nil, "also read the hold with this `ID` in each group; repeatable")
 	c.Flags().StringArrayVar(&f.rankings, "ranking", nil, "also read the first entries of the ranking with this `name`; repeatable")
+	c.Flags().StringArrayVar(&f.parents, "prefix", nil, "read this `parent` of each ranking, such as comment:42:; repeatable")
 	c.Flags().IntVar(&f.limit, "limit", 10, "maximum `number` of entries in each ranking and each list of contributors")
 	c.Flags().StringVar(&f.present, "present", "", "with --live: count the user as online in this `counter` of each group while the query runs")
 	c.Flags().DurationVar(&f.ttl, "ttl", time.Minute, "with --present: how long the user may stay counted after the query ends, unless a rule sets this time")
@@ -72,7 +74,7 @@ line contains all results, and the indexes of the parts that changed.`,
 // queryFlags are the flags of tally query.
 type queryFlags struct {
 	keys, contributors, rankings []string
-	holds                        []string
+	holds, parents               []string
 	user, present, file          string
 	limit, count                 int
 	ttl                          time.Duration
@@ -80,7 +82,7 @@ type queryFlags struct {
 }
 
 func (f *queryFlags) check(c *cobra.Command, groups []string) error {
-	for _, name := range []string{"key", "for", "contributors", "ranking", "limit", "present", "ttl", "hold"} {
+	for _, name := range []string{"key", "for", "contributors", "ranking", "prefix", "limit", "present", "ttl", "hold"} {
 		if err := exclusive(c, "file", name); err != nil {
 			return err
 		}
@@ -99,6 +101,10 @@ func (f *queryFlags) check(c *cobra.Command, groups []string) error {
 		return usagef("name either groups and rankings, or a --file\nFor details, run: tally query --help")
 	case slices.Contains(f.holds, ""):
 		return usagef("--hold is empty; give it a value, or leave the flag out")
+	case len(f.parents) > 0 && len(f.rankings) == 0:
+		return usagef("--prefix names a parent in a ranking, so it needs --ranking")
+	case slices.Contains(f.parents, ""):
+		return usagef("--prefix is empty; name a parent, or leave the flag out")
 	case f.limit < 1 || f.limit > counter.RankEntriesMax:
 		return usagef("--limit must be between 1 and %d", counter.RankEntriesMax)
 	case f.count < 0 || f.count > 0 && !f.live:
@@ -125,7 +131,12 @@ func (f *queryFlags) parts(groups []string) (parts []client.Part) {
 		}
 	}
 	for _, name := range f.rankings {
-		parts = append(parts, client.Part{Ranking: name, Limit: f.limit})
+		if len(f.parents) == 0 {
+			parts = append(parts, client.Part{Ranking: name, Limit: f.limit})
+		}
+		for _, parent := range f.parents {
+			parts = append(parts, client.Part{Ranking: name, Prefix: parent, Limit: f.limit})
+		}
 	}
 	return parts
 }
@@ -138,6 +149,7 @@ func parseQuery(text []byte) ([]client.Part, error) {
 			Group        string   `json:"group"`
 			Contributors nonEmpty `json:"contributors"`
 			Ranking      nonEmpty `json:"ranking"`
+			Prefix       nonEmpty `json:"prefix"`
 			Present      nonEmpty `json:"present"`
 			Hold         nonEmpty `json:"hold"`
 			Keys         []string `json:"keys"`
@@ -157,6 +169,9 @@ func parseQuery(text []byte) ([]client.Part, error) {
 	if err := json.Unmarshal(text, into, json.RejectUnknownMembers(true)); err != nil {
 		return nil, fmt.Errorf("the query is not valid: %s\nFor an example, run: tally query --help", describeJSONError(text, err, "parts"))
 	}
+	if len(parsed.Reads) == 0 {
+		return nil, errors.New("the query has no parts\nFor an example, run: tally query --help")
+	}
 	parts := make([]client.Part, len(parsed.Reads))
 	for i, r := range parsed.Reads {
 		if r.Contributors == "" && r.Ranking == "" && r.Hold == "" {
@@ -172,7 +187,7 @@ func parseQuery(text []byte) ([]client.Part, error) {
 		parts[i] = client.Part{
 			Group: r.Group, Contributors: string(r.Contributors), Ranking: string(r.Ranking), Present: string(r.Present),
 			Keys: r.Keys, User: string(r.User), Limit: r.Limit, Ascending: r.Order == "asc", Around: string(r.Around),
-			Users: r.Users, Groups: r.Groups, TTL: ttl, Hold: string(r.Hold),
+			Users: r.Users, Groups: r.Groups, TTL: ttl, Hold: string(r.Hold), Prefix: string(r.Prefix),
 		}
 	}
 	return parts, nil

@@ -41,11 +41,13 @@ func (p *program) rankingCommand() *cobra.Command {
 		Long:  "Show a page of a ranking of groups, the greatest value first. \"tally rankings declare\" makes a ranking.\n\n" + rankColumns,
 		Example: `  tally ranking busiest
   tally ranking busiest --around live:chess --limit 5
+  tally ranking comments --prefix comment:42:
   tally ranking busiest --watch -o json`,
 		Args:              arguments(1, 1, "NAME"),
 		ValidArgsFunction: p.completeRankings,
 	}
 	flags := newRankFlags(c, "group")
+	c.Flags().StringVar(&flags.query.Prefix, "prefix", "", "the `parent` to show, such as comment:42: if the ranking was declared with comment:*:")
 	c.RunE = func(c *cobra.Command, args []string) error { return p.showRanks(c, flags, counter.Name{}, args[0]) }
 	return c
 }
@@ -82,6 +84,8 @@ func (f *rankFlags) check(c *cobra.Command) error {
 		return usagef("--count needs --watch, and must not be negative")
 	case c.Flags().Changed("around") && f.query.Around == "": // perhaps an unset shell variable
 		return usagef("--around is empty; name a %s, or leave the flag out", f.entry)
+	case c.Flags().Changed("prefix") && f.query.Prefix == "":
+		return usagef("--prefix is empty; name a parent, or leave the flag out")
 	}
 	for _, pair := range [][2]string{{"around", "cursor"}, {"watch", "around"}, {"watch", "cursor"}, {"watch", "stale"}} {
 		if err := exclusive(c, pair[0], pair[1]); err != nil {
@@ -150,6 +154,8 @@ func rankDocument(page *counter.RankPage, of counter.Name) document {
 	if r := &page.Ranking; r.Name != "" {
 		value.Name, value.Prefix, value.Key = r.Name, &r.Prefix, r.Key
 		d.header[1] = "GROUP"
+	}
+	if page.Sum != nil {
 		d.note += fmt.Sprintf(" The sum of all is %d.", page.Sum)
 	}
 	if page.More {
@@ -214,10 +220,14 @@ type declaration struct {
 
 func (p *program) declareRankingCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:               "declare NAME --prefix TEXT --key KEY",
-		Short:             "Rank the groups with a prefix by one of their counters",
-		Long:              "Rank the groups with a prefix by one of their counters. A ranking with the same name is replaced.",
-		Example:           "  tally rankings declare busiest --prefix live: --key viewers",
+		Use:   "declare NAME --prefix TEXT --key KEY",
+		Short: "Rank the groups with a prefix by one of their counters",
+		Long: `Rank the groups with a prefix by one of their counters. A ranking with the same name is replaced.
+
+A prefix that ends with * and a separator ranks each parent separately, such as the comments of each
+thread. "tally ranking --prefix" then shows one parent.`,
+		Example: `  tally rankings declare busiest --prefix live: --key viewers
+  tally rankings declare comments --prefix 'comment:*:' --key score`,
 		Args:              arguments(1, 1, "NAME --prefix TEXT --key KEY"),
 		ValidArgsFunction: p.completeRankings,
 	}

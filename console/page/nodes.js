@@ -68,7 +68,7 @@ export class Nodes {
       if (reply.ok) return body
       const message = body.detail ?? body.title
       if (body.code === 'unauthenticated') rejected(message)
-      throw Object.assign(new Error(message), { reason: body.code, refused: reply.status < 500 && reply.status !== 429 })
+      throw Object.assign(new Error(message), { reason: body.code, param: body.param, refused: reply.status < 500 && reply.status !== 429 })
     }
   }
 

@@ -25,7 +25,7 @@ export class Pages {
    * @param {string} options.className of the list
    * @param {(cursor: string | undefined, signal: AbortSignal) => Promise<{next?: string}>} options.read
    * @param {(list: HTMLElement, page: any, number: number) => string} options.show returns a note
-   * @param {(error: Error & {reason?: string}) => string} [options.explain] for a refusal
+   * @param {(error: Error & {reason?: string, param?: string}) => string} [options.explain] for a refusal
    * @param {AbortSignal} options.signal
    */
   constructor(place, { className, read, show, explain = (error) => error.message, signal }) {

@@ -37,18 +37,30 @@ export function listRankings(get, signal) {
  * @param {AbortSignal} signal
  */
 export function showRanking(get, name, signal) {
+  const form = $('#ranking form')
+  const { prefix } = form.elements
+  form.reset()
+  form.hidden = true
   write($('#ranking-title'), showName(name))
   write($('#ranking > p'), '')
-  new Pages($('#ranking .pages'), {
+  const pages = new Pages($('#ranking .pages'), {
     className: 'ranks',
     signal,
-    read: (cursor, signal) => get(`/v1/rankings/${encodeURIComponent(name)}`, { int64: 'string', limit: GROUPS_A_PAGE, cursor }, signal),
+    read: (cursor, signal) => get(`/v1/rankings/${encodeURIComponent(name)}`, { prefix: prefix.value || undefined, int64: 'string', limit: GROUPS_A_PAGE, cursor }, signal),
+    explain(error) {
+      write($('#ranking > p'), '')
+      // Only services may list the declarations, so the refusal is what shows that there are parents.
+      if (error.param === 'prefix') form.hidden = false
+      return error.message
+    },
     show(list, page) {
       write($('#ranking > p'), `Ranks the groups ${describe(page)}`)
       showRanks(list, page.entries.map((entry) => ({ ...entry, name: entry.group })), groupLink)
-      return `${plural(page.count, 'group')}, with a sum of ${format(page.sum)}`
+      return plural(page.count, 'group') + (page.sum === undefined ? '' : `, with a sum of ${format(page.sum)}`)
     },
   })
+  form.addEventListener('input', () => pages.restart(), { signal })
+  form.addEventListener('submit', (event) => event.preventDefault(), { signal })
 }
 
 /**

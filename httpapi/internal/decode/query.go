@@ -53,7 +53,7 @@ var partFields = [...]struct {
 }{
 	query.Counters:     {"the read of a group", 1, []string{"group", "keys", "user"}},
 	query.Contributors: {"the read of contributors", 2, []string{"group", "contributors", "limit", "order", "around", "users"}},
-	query.Ranking:      {"the read of a ranking", 1, []string{"ranking", "limit", "order", "around", "groups"}},
+	query.Ranking:      {"the read of a ranking", 1, []string{"ranking", "prefix", "limit", "order", "around", "groups"}},
 	query.Presence:     {"presence", 2, []string{"group", "present", "ttl", "user"}},
 	query.Hold:         {"the read of a hold", 2, []string{"group", "hold"}},
 }
@@ -103,6 +103,10 @@ func (b *Body) partField(p *query.Part, name string) (err *counter.Error) {
 	case "ranking":
 		p.Kind = query.Ranking
 		p.Ranking, err = b.Text(name)
+	case "prefix":
+		if p.Page.Prefix, err = b.Text(name); err == nil {
+			err = counter.CheckParent(p.Page.Prefix)
+		}
 	case "keys":
 		if p.Keys, err = b.DistinctKeys(name); err == nil && len(p.Keys) == 0 {
 			err = counter.Errorf(counter.InvalidRequest, `"keys" is empty; name a key, or leave it out for all counters`).WithParam(name)
@@ -129,7 +133,7 @@ func (b *Body) partField(p *query.Part, name string) (err *counter.Error) {
 			err = counter.Errorf(counter.InvalidRequest, `%s is neither "asc" nor "desc"`, hint.Shorten(order)).WithParam(name)
 		}
 	default:
-		err = opjson.UnknownField([]byte(name), "group", "keys", "user", "contributors", "ranking", "limit", "order", "around", "users", "groups", "present", "ttl", "hold")
+		err = opjson.UnknownField([]byte(name), "group", "keys", "user", "contributors", "ranking", "prefix", "limit", "order", "around", "users", "groups", "present", "ttl", "hold")
 	}
 	return err
 }

@@ -13,8 +13,8 @@ func AppendDeclaration(out []byte, r *counter.Ranking) []byte {
 }
 
 // AppendRanks appends a page of a ranking without the closing brace. For a ranking of groups that is
-// {"name","prefix","key","revision","count","sum","entries","next". For the contributors of the
-// named counter it is {"group","key","revision","count","entries","next".
+// {"name","prefix","key","revision","count","sum","entries","next", without "sum" for a parent. For
+// the contributors of the named counter it is {"group","key","revision","count","entries","next".
 func AppendRanks(out []byte, name counter.Name, page *counter.RankPage, quoted bool) []byte {
 	entry := `{"group":`
 	if page.Ranking.Name != "" {

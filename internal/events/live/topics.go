@@ -10,9 +10,12 @@ import (
 	"tally/internal/state/query"
 )
 
-// subject says which changes a topic is about: those of a ranking of groups, or else of a group.
+// subject says which changes a topic is about: those of a ranking of groups, of the groups of a
+// parent, or else of a group.
 type subject struct {
 	ranking, group string
+	parent         string // a prefix that ends with a separator
+	declaration    bool   // only the declaration of the ranking
 	key            string // only this counter of the group, unless ""
 	user           string // only the contributions of this user, unless ""
 	hold           string // only this hold, unless ""
@@ -27,6 +30,10 @@ func (s subject) isPolled() bool { return s.hold != "" && s.personal }
 func subjectsOf(p *query.Part) []subject {
 	if p.Kind == query.Hold {
 		return []subject{{group: p.Group, hold: p.Hold}, {group: p.Group, hold: p.Hold, personal: true}}
+	}
+	if p.Page.Prefix != "" { // with the ranking's stamp, one vote would wake the viewers of all parents
+		personal, _ := p.Personal()
+		return []subject{{parent: p.Page.Prefix, personal: personal}, {ranking: p.Ranking, declaration: true}}
 	}
 	s := subject{ranking: p.Ranking, group: p.Group, key: p.Key}
 	if len(p.Keys) == 1 {
@@ -60,13 +67,15 @@ type topics struct {
 	all      map[subject]*topic
 	groups   map[string]int // how many topics each group has
 	rankings map[string]int // the same for rankings
+	parents  map[string]int // and for parents
 	stamps   query.Stamps   // as markRankingsLocked saw them
 	dirty    []*topic
 	beat     time.Time // of the last round that read the waiting topics
 }
 
 func (s *topics) init() {
-	s.all, s.groups, s.rankings = map[subject]*topic{}, map[string]int{}, map[string]int{}
+	s.all = map[subject]*topic{}
+	s.groups, s.rankings, s.parents = map[string]int{}, map[string]int{}, map[string]int{}
 }
 
 // add adds a part to the topic of a subject. The caller holds Engine.mu.
@@ -99,8 +108,11 @@ func (s *topics) remove(t *topic, p *part) {
 
 func (s *topics) countLocked(t *topic, by int) {
 	counts, name := s.groups, t.group
-	if t.ranking != "" {
+	switch {
+	case t.ranking != "":
 		counts, name = s.rankings, t.ranking
+	case t.parent != "":
+		counts, name = s.parents, t.parent
 	}
 	if counts[name] += by; counts[name] == 0 {
 		delete(counts, name)
@@ -118,6 +130,9 @@ func (s *topics) publish(events []counter.Event) bool {
 	before := len(s.dirty)
 	for i := range events {
 		e := &events[i]
+		if len(s.parents) > 0 && e.Kind != counter.Once {
+			s.markParentsLocked(e.Group)
+		}
 		if s.groups[e.Group] == 0 || e.Kind == counter.Once {
 			continue
 		}
@@ -131,6 +146,15 @@ func (s *topics) publish(events []counter.Event) bool {
 		}
 	}
 	return len(s.dirty) > before || len(s.rankings) > 0 // a ranking also changes without events
+}
+
+// markParentsLocked marks the topics of all parents that a group can have.
+func (s *topics) markParentsLocked(group string) {
+	for i := range len(group) {
+		if parent := group[:i+1]; counter.IsSeparator(group[i]) && s.parents[parent] > 0 {
+			s.markBothLocked(subject{parent: parent})
+		}
+	}
 }
 
 // markBothLocked marks the topics of the shared and of the personal parts.
@@ -177,6 +201,7 @@ func (s *topics) markRankingsLocked(backend Backend) {
 	if s.stamps == nil || s.stamps[""] != stamps[""] {
 		for name := range s.rankings {
 			s.markBothLocked(subject{ranking: name})
+			s.markLocked(s.all[subject{ranking: name, declaration: true}])
 		}
 	}
 	for name, stamp := range stamps {

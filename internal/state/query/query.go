@@ -28,7 +28,7 @@ type Kind uint8
 const (
 	Counters     Kind = iota // Group, Keys, User
 	Contributors             // Group, Key, and Page or Names
-	Ranking                  // Ranking, and Page or Names
+	Ranking                  // Ranking, Page.Prefix, and the rest of Page or Names
 	Presence                 // Group, Key, User, TTL; it reads nothing
 	Hold                     // Group, Hold
 )
@@ -79,7 +79,7 @@ func (p *Part) AppendID(id []byte) []byte {
 		id[len(id)-1] = 1
 	}
 	id = binary.AppendVarint(binary.AppendVarint(id, int64(p.Page.Limit)), p.TTL.Ms)
-	for _, list := range [][]string{{p.Group, p.Key, p.Ranking, p.User, p.Page.Around}, p.Keys, p.Names, p.Exclusive} {
+	for _, list := range [][]string{{p.Group, p.Key, p.Ranking, p.User, p.Page.Around, p.Page.Prefix}, p.Keys, p.Names, p.Exclusive} {
 		id = binary.AppendUvarint(id, uint64(len(list)))
 		for _, text := range list {
 			id = wire.AppendText(id, text)

@@ -203,6 +203,10 @@ const DRY_RUN = /dry[_-]?run$|^(is|should)[_-]?(dry|preview|simulate)$/i
  * @param {string} [known] its options, for the error
  */
 export function checkRemoval(options, call, harmless = [], known = 'signal and timeout') {
+  // An array or a Set has no option that the loop below would refuse.
+  if (typeof options === 'object' && options !== null && Symbol.iterator in options) {
+    throw TallyError.refused('invalid_request', `${call} takes an options object, not a list, so nothing was removed; its options are ${known}`)
+  }
   for (const [name, value] of Object.entries(checkOptions(options, '{timeout: 5000}'))) {
     // Even `prefix: undefined` shows that the caller expects a limit.
     const [word] = name.split(/(?=[A-Z_-])/)

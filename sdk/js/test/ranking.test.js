@@ -59,6 +59,9 @@ test('withdrawAll names its key in every step, and refuses a missing one', async
   const tally = /** @type {any} */ (client(t, node))
   for (const key of [undefined, '', []]) await assert.rejects(tally.withdrawAll('bot', { key }), { reason: 'invalid_key' })
   await assert.rejects(tally.withdrawAll('bot', { keys: ['hearts'] }), { message: /its options are key, signal/ })
+  for (const keys of ['hearts', [], ['hearts', 'likes'], new Set(['hearts']), new Map([['key', 'hearts']]), ['hearts'].values()]) {
+    await assert.rejects(tally.withdrawAll('bot', keys), { reason: 'invalid_request', definite: true })
+  }
   assert.equal(await tally.withdrawAll('bot', { key: 'a&b' }), 3)
   assert.deepEqual(node.received.map(({ url }) => url), ['/v1/contributions/bot?key=a%26b', '/v1/contributions/bot?key=a%26b&cursor=c'])
 })

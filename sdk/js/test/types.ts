@@ -68,6 +68,13 @@ chat.live([{ group: 'g' }, { group: 'g', contributors: 'a' }, { ranking: 'top' }
   return [group.counters.likes, givers.entries[0].user, top.sum, presence.ttl]
 })
 void chat.query(['a', 'b'].map((group) => ({ group }))).then(({ results }) => results.map(({ counters }) => counters?.likes))
+// Only the page of a parent has no sum.
+void chat.ranking('top').then(({ sum }) => sum.toString())
+// @ts-expect-error see above
+void chat.ranking('comments', { prefix: 'comment:1:' }).then(({ sum }) => sum)
+void chat.query([{ ranking: 'comments', prefix: 'comment:1:' }]).then(({ results: [thread] }) => thread.entries?.[0].group)
+chat.watchRanking('comments', ({ entries }) => entries[0].group, { prefix: 'comment:1:', limit: 3 })
+
 // @ts-expect-error a part names a group or a ranking
 void chat.query([{ keys: ['a'] }])
 

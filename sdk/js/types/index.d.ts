@@ -636,7 +636,10 @@ export interface ContributorsPage extends Page<{ user: string }> {
   key: string
 }
 
-/** Ranks the groups whose IDs start with `prefix` by their counter `key`. */
+/**
+ * Ranks the groups whose IDs start with `prefix` by their counter `key`. A prefix that ends with `*` and
+ * a separator, such as `'comment:*:'`, ranks each parent separately.
+ */
 export interface Ranking {
   name: string
   prefix: string
@@ -647,6 +650,15 @@ export interface RankingPage extends Page<{ group: string }>, Ranking {
   /** The exact sum of all values. It can have more than 64 bits. */
   sum: number | bigint
 }
+
+/** Selects one parent of a ranking that ranks each parent separately. */
+export interface Parent {
+  /** The parent, such as `'comment:42:'` if the ranking was declared with `'comment:*:'`. */
+  prefix: string
+}
+
+/** A page of one parent. Its `prefix` and `count` are those of the parent. */
+export interface ParentPage extends Page<{ group: string }>, Ranking {}
 
 /** Reads the counters of a group. */
 export interface GroupPart {
@@ -674,7 +686,7 @@ export interface ContributorsPart extends RankOptions {
 }
 
 /** Reads the top of a ranking of groups. */
-export interface RankingPart extends RankOptions {
+export interface RankingPart extends RankOptions, Partial<Parent> {
   ranking: string
   /** The group in the middle of the page. */
   around?: string
@@ -733,7 +745,8 @@ export interface PresenceResult {
 /** A result, or only `error` if the part is refused or not ready. */
 export type OrError<Result> = (Result & { error?: undefined }) | ({ [Field in keyof Result]?: undefined } & { error: TallyError })
 
-export type ResultOf<P extends Part> = P extends { ranking: string } ? OrError<RankingPage>
+export type ResultOf<P extends Part> = P extends { ranking: string } & Parent ? OrError<ParentPage>
+  : P extends { ranking: string } ? OrError<RankingPage>
   : P extends { contributors: string } ? OrError<ContributorsPage>
   : P extends { present: string } ? OrError<PresenceResult>
   : P extends { hold: string } ? OrError<HoldResult>
@@ -926,8 +939,12 @@ export interface Chat {
 
   /** Returns a page of the ranking of a counter's contributors. */
   contributors(group: string, key: string, options?: PageOptions): Promise<ContributorsPage>
+  /** Returns a page of one parent in a ranking of groups. */
+  ranking(name: string, options: Parent & PageOptions): Promise<ParentPage>
   /** Returns a page of a ranking of groups. It waits while the nodes build the ranking. */
   ranking(name: string, options?: PageOptions): Promise<RankingPage>
+  /** Watches the top of one parent in a ranking of groups. */
+  watchRanking(name: string, callback: (page: ParentPage) => void, options: Parent & TopOptions): () => void
   /**
    * Calls back with the top of the ranking: once at the start, and whenever it changes. It continues
    * on another node if one fails, and never with an older page. It needs a connection of its own.

@@ -1,6 +1,6 @@
 // The types of tally-sdk/react. Each hook keeps its numbers current while its component is mounted.
 
-import type { Chat, ContributionActions, ContributorsPage, Int64, RankOptions, RankingPage, ShownContribution, TallyError } from './index.d.ts'
+import type { Chat, ContributionActions, ContributorsPage, Int64, Parent, RankOptions, RankingPage, ShownContribution, TallyError } from './index.d.ts'
 
 export interface CounterOptions {
   /** The counter until the first result arrives, and on a server. A server component can read it. */
@@ -38,7 +38,7 @@ export interface RankingState<Page extends RankingPage | ContributorsPage> {
 export declare function useCounter(tally: Chat, group: string, key: string, options?: CounterOptions): CounterState
 /** Returns a counter with the user's contribution to it, and functions that change the contribution. */
 export declare function useContribution(tally: Chat, group: string, key: string, options?: CounterOptions): ContributionState
-/** Returns the top of a ranking of groups. */
-export declare function useRanking(tally: Chat, name: string, options?: RankingOptions<RankingPage>): RankingState<RankingPage>
+/** Returns the top of a ranking of groups, or of the parent that `prefix` names. */
+export declare function useRanking(tally: Chat, name: string, options?: RankingOptions<RankingPage> & Partial<Parent>): RankingState<RankingPage>
 /** Returns the top contributors of a counter. */
 export declare function useContributors(tally: Chat, group: string, key: string, options?: RankingOptions<ContributorsPage>): RankingState<ContributorsPage>

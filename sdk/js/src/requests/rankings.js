@@ -27,7 +27,7 @@ export class Rankings {
 
   /**
    * @param {string} name
-   * @param {PageOptions} [options]
+   * @param {PageOptions & {prefix?: string}} [options]
    */
   async ranking(name, options) {
     return this.#readPage(rankingPath(name), { ranking: name }, options)
@@ -61,14 +61,14 @@ export class Rankings {
   /**
    * @param {string} path of a ranking
    * @param {import('./queries.js').Part} part that reads the same ranking
-   * @param {PageOptions | undefined} options
+   * @param {PageOptions & {prefix?: string} | undefined} options
    */
   async #readPage(path, part, options) {
     const { signal, timeout, ...query } = checkOptions(options)
-    const { limit, order, around, ...others } = query
+    const { prefix, limit, order, around, ...others } = query
     const request = { method: 'GET', path: withQuery(path, rankQuery(query)), mutates: false, patient: true, accepts: isPage }
     const combines = Object.keys(others).length === 0 && ['number', 'undefined'].includes(typeof limit)
-    return decodePage(await (combines ? this.#calls.combine(options, () => ({ request, parts: [{ ...part, limit, order, around }] })) : this.#calls.call(request, options)))
+    return decodePage(await (combines ? this.#calls.combine(options, () => ({ request, parts: [{ ...part, prefix, limit, order, around }] })) : this.#calls.call(request, options)))
   }
 }
 

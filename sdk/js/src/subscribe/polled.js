@@ -29,7 +29,7 @@ function isPollInterval(ms) {
  * @param {Part} part
  */
 function isPublic(part) {
-  const known = 'ranking' in part ? ['ranking', 'limit', 'order'] : 'contributors' in part ? ['group', 'contributors', 'limit', 'order'] : ['group', 'keys']
+  const known = 'ranking' in part ? ['ranking', 'prefix', 'limit', 'order'] : 'contributors' in part ? ['group', 'contributors', 'limit', 'order'] : ['group', 'keys']
   return Object.keys(part).every((name) => known.includes(name))
 }
 
@@ -85,8 +85,8 @@ function startPolling(session, intervalMs, { parts, updated, expired, failed }) 
  * @param {any} part
  * @returns {Request}
  */
-function requestOf({ group, keys = [], contributors, ranking, limit, order }) {
-  const query = rankQuery({ limit, order, consistency: 'stale' })
+function requestOf({ group, keys = [], contributors, ranking, prefix, limit, order }) {
+  const query = rankQuery({ prefix, limit, order, consistency: 'stale' })
   const common = { method: 'GET', mutates: false, patient: true, cacheable: true, retrying }
   if (ranking !== undefined) return { ...common, path: withQuery(rankingPath(ranking), query), accepts: isPage }
   if (contributors !== undefined) return { ...common, path: withQuery(contributorsPath(group, contributors), query), accepts: isPage }

@@ -229,6 +229,19 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.locator('#contributors li', { hasText: '1bob1' }).waitFor()
     })
 
+    test('asks for the parent of a ranking that has parents', async (t) => {
+      for (const [group, score] of /** @type {const} */ ([['reply:1:a', 0], ['reply:1:b', 4], ['reply:2:a', 9]])) await tally.set(group, 'score', score)
+      await tally.declareRanking('replies', { prefix: 'reply:*:', key: 'score' })
+      t.after(() => tally.deleteRanking('replies'))
+      const page = await open(t, cluster.nodes.n2)
+      await signIn(page, admin)
+      await page.getByRole('link', { name: 'replies' }).click()
+      await page.getByText('ranks each parent separately').waitFor()
+      await page.getByLabel('Parent to show').fill('reply:1:')
+      await page.locator('#ranking').getByText('2 groups', { exact: true }).waitFor()
+      assert.deepEqual(await page.locator('#ranking li > *').allTextContents(), ['1', 'reply:1:b', '4', '2', 'reply:1:a', '0'])
+    })
+
     test('warns before it sets a counter that has contributors', async (t) => {
       await tally.contribute('poll:1', 'yes', { user: 'ann' })
       const page = await open(t, cluster.nodes.n1)

@@ -52,6 +52,25 @@ describe('queries', skipFor(missingForCluster()), () => {
     return tally
   }
 
+  test('every way to read a ranking selects a parent', async (t) => {
+    const ann = client(t, 'ann')
+    await service.declareRanking('threads', { prefix: 'live:t*:', key: 'score' })
+    await service.batch([{ op: 'set', group: 'live:t1:a', key: 'score', value: 0 }, { op: 'set', group: 'live:t2:a', key: 'score', value: 5 }])
+    const groups = (/** @type {{entries?: {group: string}[]}} */ { entries }) => entries?.map(({ group }) => group).join()
+    const prefix = 'live:t1:'
+    assert.equal(groups(await ann.ranking('threads', { prefix })), 'live:t1:a')
+    const together = await Promise.all([prefix, 'live:t2:', 'live:t1', ''].map((prefix) => ann.ranking('threads', { prefix }).then(groups, (error) => error.reason)))
+    assert.deepEqual(together, ['live:t1:a', 'live:t2:a', 'invalid_request', 'invalid_request'])
+
+    /** @type {Record<string, string | undefined>} */
+    const seen = {}
+    ann.watchRanking('threads', (page) => { seen.watch = groups(page) }, { prefix })
+    ann.live([{ ranking: 'threads', prefix }], ([page]) => { seen.live = groups(page) })
+    await until(() => seen.watch === 'live:t1:a' && seen.live === 'live:t1:a')
+    await service.set('live:t1:b', 'score', 1)
+    await until(() => seen.watch === 'live:t1:b,live:t1:a' && seen.live === seen.watch)
+  })
+
   test('each part has the result of its single read, or its error', async (t) => {
     const ann = client(t, 'ann')
     await service.declareRanking('top', { prefix: 'live:', key: 'gifts' })
