@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -32,6 +34,9 @@ With --contributions, each counter is followed by a row for each user, in the or
 An export leaves out holds, rankings of groups, revisions and idempotency keys. The value of a counter
 is written as if its holds were released. It includes its contributions, but those that expire only with
 --contributions. For a complete copy, use "tally backup".
+
+With -o json, the rows are JSON Lines, and the summary is an object with the field revision. The summary
+goes to standard output if the rows go to a FILE, and otherwise to the first line of standard error.
 
 The command downloads a backup, so it needs the role admin, and as much memory as a node.
 
@@ -78,7 +83,10 @@ were deleted, each as it was at that moment and with its contributions, for "tal
 			err = createFile(name, func(file io.Writer) error { return export.Write(file, as) })
 		}
 		if err == nil {
-			p.describeExport(export, *prefix)
+			err = p.describeExport(export, name)
+		}
+		if err == nil {
+			p.noteOmissions(export, *prefix)
 		}
 		return err
 	}
@@ -164,13 +172,30 @@ func (p *program) exportFormat(flag, name string) (bulk.Format, error) {
 	return bulk.CSV, nil
 }
 
-func (p *program) describeExport(e *bulk.Export, prefix string) {
-	c, size, contributions := e.Cluster, e.Size(), ""
-	if e.Users {
+// describeExport reports the revision and the size of an export that was written to the file name.
+func (p *program) describeExport(e *bulk.Export, name string) error {
+	size, contributions := e.Size(), ""
+	summary := struct {
+		Revision      uint64 `json:"revision"`
+		Counters      int    `json:"counters"`
+		Groups        int    `json:"groups"`
+		Contributions int    `json:"contributions"`
+	}{e.Cluster.Index, size.Counters, size.Groups, size.Contributions}
+	switch form := p.settings.Output; {
+	case name != "-" && (form == formJSON || form == formYAML):
+		return p.print(document{value: summary})
+	case form == formJSON: // standard output has the rows
+		return json.MarshalEncode(jsontext.NewEncoder(p.Stderr), summary)
+	case e.Users:
 		contributions = fmt.Sprintf(", contributions %d", size.Contributions)
 	}
-	fmt.Fprintf(p.Stderr, "exported as of revision %d: counters %d, groups %d%s\n", c.Index, size.Counters, size.Groups, contributions)
-	if prefix != "" && size.Groups == 0 {
+	fmt.Fprintf(p.Stderr, "exported as of revision %d: counters %d, groups %d%s\n", e.Cluster.Index, size.Counters, size.Groups, contributions)
+	return nil
+}
+
+func (p *program) noteOmissions(e *bulk.Export, prefix string) {
+	c := e.Cluster
+	if prefix != "" && len(e.Rows) == 0 {
 		fmt.Fprintf(p.Stderr, "note: no group begins with %q\n", prefix)
 	}
 	if !e.Users && e.Contributions > 0 {
