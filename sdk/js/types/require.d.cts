@@ -71,6 +71,8 @@ declare namespace TIM {
   export type ContributorsPage = sdk.ContributorsPage
   export type Ranking = sdk.Ranking
   export type RankingPage = sdk.RankingPage
+  export type Parent = sdk.Parent
+  export type ParentPage = sdk.ParentPage
   export type GroupPart = sdk.GroupPart
   export type ContributorsPart = sdk.ContributorsPart
   export type RankingPart = sdk.RankingPart
