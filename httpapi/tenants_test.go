@@ -61,13 +61,14 @@ func TestReadersStoreNoIdempotencyKeys(t *testing.T) {
 }
 
 func TestPresenceFollowsEveryOptionOfItsRule(t *testing.T) {
-	const rule = `[{groups: [g], keys: [viewers, hosts], may: [read, contribute], ttl: 2s, %s}]`
+	const rule = `[{groups: [g], may: [read, contribute], ttl: 2s, keys: %s}]`
 	for options, continues := range map[string]bool{
-		"max: 1": true, "max: 2": false, "max: 1, existing: true": false, "max: 1, exclusive: true": false, "max: 1, keep: highest": false,
+		"[viewers], max: 1": true, "[viewers], max: 2": false, "[viewers], max: 1, existing: true": false,
+		"[viewers, hosts], max: 1, exclusive: true": false, "[viewers], max: 1, keep: highest": false,
 	} {
 		t.Run(options, func(t *testing.T) {
 			asUser(t, func(t *testing.T, n *clustertest.Node, _ func(method, target, body string), setRules func(string)) {
-				setRules(fmt.Sprintf(rule, "max: 1"))
+				setRules(fmt.Sprintf(rule, "[viewers], max: 1"))
 				v := new(viewer)
 				ended := make(chan struct{})
 				go func() {
@@ -96,7 +97,7 @@ func TestGuestsAtACrowdedAddressAreCountedWithALongerTTL(t *testing.T) {
 	onSite(t, 1, func(*server.Config) {}, func(t *testing.T, s site) {
 		granted := map[string]int{}
 		setTTL := func(ttl string) {
-			s.setRules(`[{who: [guests], groups: ["*"], may: [read, contribute], max: 1, ttl: ` + ttl + `}]`)
+			s.setRules(`[{who: [guests], groups: ["*"], keys: [viewers], may: [read, contribute], max: 1, ttl: ` + ttl + `}]`)
 		}
 		enter := func() {
 			_, authorization := s.do("POST", "/v1/guests", "").guest()

@@ -28,7 +28,8 @@ func (p pair) problem() string {
 	var text strings.Builder
 	text.WriteString(fmt.Sprintf("this rule and the rule in line %d cover the same counters, but differ in %s; %s replace both with:",
 		p.earlier.line, strings.Join(fields, ", "), p.advice(fields)))
-	for _, r := range p.rewritten() {
+	rewritten, _ := withoutNeedless(p.rewritten())
+	for _, r := range rewritten {
 		text.WriteString("\n    - " + r.String())
 	}
 	return text.String()

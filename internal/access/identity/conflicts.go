@@ -2,6 +2,7 @@ package identity
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 )
 
@@ -59,22 +60,34 @@ func (r *rule) showsValues() bool { return r.keep != 0 || slices.ContainsFunc(r.
 
 // allowsReading reports whether all callers of a rule may read all of its counters.
 func (r *Rules) allowsReading(writer *rule) bool {
-	keys := writer.keys
+	for part := range writer.parts(users, guests) {
+		isReader := func(reader rule) bool { return slices.Contains(reader.may, Read) && reader.contains(&part) }
+		if !slices.ContainsFunc(r.list, isReader) {
+			return false
+		}
+	}
+	return true
+}
+
+// parts splits r into rules for one of the given sorts of callers, one pattern and one key. They are meant
+// for contains, so they have no verbs or limits.
+func (r *rule) parts(callers ...audience) iter.Seq[rule] {
+	keys := r.keys
 	if keys == nil {
 		keys = []string{allKeys}
 	}
-	for _, who := range []audience{users, guests} {
-		for _, pattern := range writer.groups {
-			for _, key := range keys {
-				needed := rule{who: who, groups: []*groupPattern{pattern}, keys: []string{key}, claimed: writer.claimed}
-				isReader := func(reader rule) bool { return slices.Contains(reader.may, Read) && reader.contains(&needed) }
-				if writer.who&who != 0 && !slices.ContainsFunc(r.list, isReader) {
-					return false
+	return func(yield func(rule) bool) {
+		for _, who := range callers {
+			for _, pattern := range r.groups {
+				for _, key := range keys {
+					part := rule{who: who, groups: []*groupPattern{pattern}, keys: []string{key}, claimed: r.claimed}
+					if r.who&who != 0 && !yield(part) {
+						return
+					}
 				}
 			}
 		}
 	}
-	return true
 }
 
 // contains reports whether r is for all callers, groups and keys of inner.

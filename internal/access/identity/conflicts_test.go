@@ -98,6 +98,43 @@ func TestRulesThatDefeatOthers(t *testing.T) {
 	}
 }
 
+func TestRuleThatGrantsNothingIsRefused(t *testing.T) {
+	const (
+		public  = `who: anyone, groups: ["room:*"], may: [read, watch]`
+		likes   = `who: [guests, users], groups: ["room:*"], keys: [likes], may: [contribute], max: 2`
+		nothing = "the rule grants nothing and keeps nobody out, because line "
+	)
+	for rules, reason := range map[string]string{
+		`groups: ["room:members:*"], may: [read, watch]; ` + public: "line 1: " + nothing + "2",
+		public + `; groups: ["room:*:{sub}"], may: [read]`:          "line 2: " + nothing + "1",
+		public + `; groups: ["room:*"], keys: [likes], may: [read]`: "line 2: " + nothing + "1",
+		public + "; " + public: "line 2: " + nothing + "1",
+		`groups: [a], may: [read]; groups: [b], may: [read]; groups: [a, b], may: [watch]; groups: [a, b], may: [read, watch]`: "line 4: " + nothing,
+		`groups: ["room:vip"], keys: [likes], may: [contribute], max: 2; ` + likes + "; " + public:                             "line 1: " + nothing + "2",
+
+		`groups: ["room:vip"], keys: [likes], may: [contribute], max: 5; ` + likes + "; " + public:                "",
+		`groups: ["room:vip"], keys: [likes], may: [contribute], max: 1; ` + likes + "; " + public:                "",
+		`groups: ["room:members:*"], may: [read, contributors]; ` + public:                                        "",
+		`groups: ["room:1", hall], may: [read]; ` + public:                                                        "",
+		`who: anyone, groups: ["room:lobby"], may: [read]; who: [guests, users], groups: ["room:*"], may: [read]`: "",
+		`groups: ["room:lobby"], may: [read]; groups: ["room:*"], may: [read], claimed: true`:                     "",
+	} {
+		wantRules(t, rules, reason)
+	}
+}
+
+func TestRuleWithATTLNamesOneKey(t *testing.T) {
+	const refused = "line 1: ttl would make all contributions under the rule expire"
+	for fields, reason := range map[string]string{
+		"":                                     refused,
+		", keys: [likes, viewers]":             refused,
+		", keys: [viewers]":                    "",
+		", keys: [red, blue], exclusive: true": "",
+	} {
+		wantRules(t, "groups: [g], may: [read, contribute], max: 1, ttl: 60s"+fields, reason)
+	}
+}
+
 func TestAllProblemsAreListed(t *testing.T) {
 	_, err := identity.ParseRules([]byte(`- {groups: [a], may: [read], kyes: [x], max: many}
 - {groups: ["{sub}"], may: [increase]}

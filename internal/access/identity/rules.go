@@ -61,6 +61,15 @@ type rule struct {
 	while     string // the key of the gate; "" for none
 }
 
+// String returns the rules in a form that does not depend on the comments and the layout of their file.
+func (r *Rules) String() string {
+	var text strings.Builder
+	for _, one := range cmp.Or(r, noRules).list {
+		text.WriteString("- " + one.String() + "\n")
+	}
+	return text.String()
+}
+
 // UnderRules reports whether rules decide what the caller may do.
 func (p Principal) UnderRules() bool { return p.rules != nil }
 
@@ -113,8 +122,8 @@ func (v Verb) showsValue() bool { return v == Contribute || v == Increase || v =
 const allKeys = ""
 
 // findRule returns the rule that decides about a key, or an error that names the missing rule. It
-// returns neither for a caller without rules. amount is the max that the missing rule would need.
-func (p Principal) findRule(verb Verb, groups scope, key string, amount uint64) (*rule, *counter.Error) {
+// returns neither for a caller without rules.
+func (p Principal) findRule(verb Verb, groups scope, key string, demand demand) (*rule, *counter.Error) {
 	if p.rules == nil {
 		return nil, nil
 	}
@@ -123,7 +132,7 @@ func (p Principal) findRule(verb Verb, groups scope, key string, amount uint64) 
 			return r, nil
 		}
 	}
-	return nil, p.missingRule(verb, groups, key, amount)
+	return nil, p.missingRule(verb, groups, key, demand)
 }
 
 // ruledKeys returns the keys of a group for which the rules allow the verb. The result is shared.
@@ -157,7 +166,7 @@ func (p Principal) CheckKeys(verb Verb, group string, keys []string) ([]string, 
 		return allowed, nil
 	}
 	for _, key := range keys {
-		if _, err := p.findRule(verb, groups, key, 0); err != nil {
+		if _, err := p.findRule(verb, groups, key, demand{}); err != nil {
 			return nil, err
 		}
 	}
@@ -179,6 +188,9 @@ func (p Principal) NamedInEvents(group string) (keys []string, all bool) {
 // Usage adds up what the operations of one request take of the max of rules, and collects their gates.
 // The zero value is that of a new request.
 type Usage struct {
+	// IsPresence says that the request is a presence, so that a refusal suggests a rule with a ttl.
+	IsPresence bool
+
 	list       []used
 	gates      []Gate
 	operations int // how many Permit has finished
@@ -195,8 +207,8 @@ type Gate struct {
 func (u *Usage) Gates() []Gate { return u.gates }
 
 // findWriter is findRule for a write to one group. It adds the rule's gate to usage.
-func (p Principal) findWriter(verb Verb, group, key string, amount uint64, usage *Usage) (*rule, *counter.Error) {
-	r, err := p.findRule(verb, scope{group: group}, key, amount)
+func (p Principal) findWriter(verb Verb, group, key string, demand demand, usage *Usage) (*rule, *counter.Error) {
+	r, err := p.findRule(verb, scope{group: group}, key, demand)
 	if err != nil || r.while == "" {
 		return r, err
 	}
@@ -210,7 +222,7 @@ func (p Principal) findWriter(verb Verb, group, key string, amount uint64, usage
 // checkRemoval is findWriter for each of the keys whose counters or contributions a write removes.
 func (p Principal) checkRemoval(verb Verb, group string, keys []string, usage *Usage) *counter.Error {
 	for _, key := range keys {
-		switch r, err := p.findWriter(verb, group, key, 0, usage); {
+		switch r, err := p.findWriter(verb, group, key, demand{}, usage); {
 		case err != nil:
 			return err
 		case r.additive:
@@ -254,12 +266,12 @@ func (p Principal) applyRules(o *counter.Operation, usage *Usage) *counter.Error
 	sent := o.Keep
 	for i, one := range o.Counters {
 		if o.Expiry.Rule != counter.KeepExpiry {
-			if _, err := p.findWriter(Delete, o.Group, one.Key, 0, usage); err != nil {
+			if _, err := p.findWriter(Delete, o.Group, one.Key, demand{}, usage); err != nil {
 				return err
 			}
 		}
 		verb, amount := effect(o.Kind, one.Value)
-		r, err := p.findWriter(verb, o.Group, one.Key, amount, usage)
+		r, err := p.findWriter(verb, o.Group, one.Key, demand{amount: amount}, usage)
 		if err != nil {
 			return err
 		}
@@ -275,7 +287,7 @@ func (p Principal) applyRules(o *counter.Operation, usage *Usage) *counter.Error
 			return err
 		}
 		if o.Keep != 0 { // the response shows the value that was kept
-			if _, err := p.findRule(Read, groups, one.Key, 0); err != nil {
+			if _, err := p.findRule(Read, groups, one.Key, demand{}); err != nil {
 				return err
 			}
 		}
@@ -291,7 +303,7 @@ func (p Principal) applyRules(o *counter.Operation, usage *Usage) *counter.Error
 func (p Principal) applyToContribution(o *counter.Operation, usage *Usage) *counter.Error {
 	var first *rule
 	for _, one := range o.Counters {
-		r, err := p.findWriter(Contribute, o.Group, one.Key, uint64(max(one.Value, 0)), usage)
+		r, err := p.findWriter(Contribute, o.Group, one.Key, demand{uint64(max(one.Value, 0)), o, usage.IsPresence}, usage)
 		switch {
 		case err != nil:
 			return err

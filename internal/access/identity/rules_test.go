@@ -341,6 +341,43 @@ func TestSuggestedRuleAgreesWithTheFile(t *testing.T) {
 	wantForbidden(t, all, ruled(t, file, nil).CheckOperation(&all), "would disagree with the rule in line 2")
 }
 
+func TestSuggestedRuleSuitsTheContribution(t *testing.T) {
+	const start = `would need {groups: ["g"], keys: `
+	for _, c := range []struct {
+		kind counter.Kind
+		edit func(*counter.Operation, *identity.Usage)
+		want string
+	}{
+		{counter.IncreaseContribution, nil, `["a"], may: [read, contribute], additive: true, max: 20} # users can then add any number of times`},
+		{counter.IncreaseContribution, func(o *counter.Operation, _ *identity.Usage) { o.ContributionMax = 50 }, `["a"], may: [read, contribute], max: 50}`},
+		{counter.Contribute, nil, `["a"], may: [read, contribute], max: 1} # if this key is one answer of a poll`},
+		{counter.Contribute, func(o *counter.Operation, _ *identity.Usage) { o.Exclusive = []string{"b", "a"} }, `["a", "b"], may: [read, contribute], max: 1, exclusive: true}`},
+		{counter.Contribute, func(o *counter.Operation, _ *identity.Usage) {
+			o.Expiry = counter.Expiry{Rule: counter.ExpireAfter, Ms: 5000}
+		}, `["a"], may: [read, contribute], max: 1, ttl: 5s}`},
+		{counter.Contribute, func(_ *counter.Operation, u *identity.Usage) { u.IsPresence = true }, `["a"], may: [read, contribute], max: 1, ttl: 1m0s}`},
+	} {
+		try := func(rules string) *counter.Error {
+			o, usage := change(c.kind, "g", "a", 1), new(identity.Usage)
+			o.Contributor = "ann"
+			if c.edit != nil {
+				c.edit(&o, usage)
+			}
+			return ruled(t, rules, nil).Permit(&o, usage)
+		}
+		err := try("- {groups: [other], may: [read]}")
+		wantForbidden(t, c.want, err, start+c.want)
+		wantForbidden(t, c.want, try("- "+err.Detail[strings.Index(err.Detail, "{"):]), "")
+	}
+}
+
+// A file with both rules would be refused.
+func TestSuggestionNamesTheRuleThatItReplaces(t *testing.T) {
+	p := ruled(t, "- {groups: [h], may: [read]}\n- {groups: [g], keys: [a], may: [read]}", nil)
+	o := change(counter.Increase, "g", "a", 1)
+	wantForbidden(t, o, p.CheckOperation(&o), `would need, in place of line 2, {groups: ["g"], keys: ["a"], may: [read, increase], max: 1}`)
+}
+
 func TestSuggestedRuleLetsUsersCreateNoCounters(t *testing.T) {
 	p := ruled(t, `- {groups: ["live:*"], keys: [likes], may: [read, contribute], max: 1, existing: true}`, nil)
 	o := change(counter.Set, "live:1", "claps", 1)

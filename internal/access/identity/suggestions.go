@@ -15,8 +15,50 @@ import (
 // This file writes the rules that errors suggest: one that a refused request lacks, and replacements
 // for two that disagree. People paste them, so they obey agreement.go.
 
+// What a suggested rule has if the request does not say.
+const (
+	// combinedTaps is how many taps the JavaScript client combines in one request.
+	combinedTaps = 20
+	presenceTTL  = time.Minute
+)
+
+// A demand is what a request shows about the limits of the rule that it needs.
+type demand struct {
+	amount       uint64
+	contribution *counter.Operation // nil unless the request makes one
+	isPresence   bool
+}
+
+// limit gives r, which is for one key, the limits that suit the request. If the request fits several kinds
+// of counter, it returns a YAML comment that says how to change r for the others.
+func (d demand) limit(r *rule) (comment string) {
+	r.max = int64(min(max(d.amount, 1), math.MaxInt64))
+	o := d.contribution
+	if o == nil {
+		return ""
+	}
+	choices := slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.keys, o.Exclusive))))
+	r.max = max(r.max, o.ContributionMax)
+	if r.exclusive = len(choices) > 1; r.exclusive {
+		r.keys = choices
+	}
+	switch {
+	case o.Expiry.Rule == counter.ExpireAfter:
+		r.ttl = counter.Expiry{Rule: counter.ExpireAfter, Ms: o.Expiry.Ms}
+	case d.isPresence:
+		r.ttl = counter.Expiry{Rule: counter.ExpireAfter, Ms: presenceTTL.Milliseconds()}
+	case r.exclusive, o.Keep != 0:
+	case o.Kind == counter.IncreaseContribution && d.amount > 0 && o.ContributionMax == 0:
+		r.additive, r.max = true, max(r.max, combinedTaps)
+		return " # users can then add any number of times; to make max the limit of a user's total, remove additive"
+	default:
+		return " # if this key is one answer of a poll, name all answers in keys and add exclusive: true, or users can choose several"
+	}
+	return ""
+}
+
 // missingRule returns the error for a request that no rule allows.
-func (p Principal) missingRule(verb Verb, groups scope, key string, amount uint64) *counter.Error {
+func (p Principal) missingRule(verb Verb, groups scope, key string, demand demand) *counter.Error {
 	who := cmp.Or(p.visitor, users)
 	for i := range p.rules.list {
 		r := &p.rules.list[i]
@@ -38,14 +80,16 @@ func (p Principal) missingRule(verb Verb, groups scope, key string, amount uint6
 	writer, gate, existing := p.nearestWriter(verb, groups, key)
 	// Without claimed, the rule would give the group to all users.
 	missing := rule{who: who, groups: []*groupPattern{groups.forAnyUser(p.User)}, may: []Verb{verb}, claimed: p.claimsGroups(),
-		max: int64(min(max(amount, 1), math.MaxInt64)), while: gate, existing: existing && verb.writesAmount()}
+		while: gate, existing: existing && verb.writesAmount()}
 	if key != allKeys {
 		missing.keys = []string{key}
 	}
 	if verb.showsValue() {
 		missing.may = []Verb{Read, verb}
 	}
+	comment := demand.limit(&missing)
 	missing, obstacle := p.rules.fitted(missing)
+	suggestion := func() string { return p.rules.replacedBy(missing) + missing.String() + comment }
 	switch {
 	case writer != nil && !p.IsAnonymous() && writer.who&who == 0:
 		return insufficient(`no rule allows this; the rule in line %d of --user-rules-file is for other callers, so check its "who"`, writer.line)
@@ -58,11 +102,28 @@ func (p Principal) missingRule(verb Verb, groups scope, key string, amount uint6
 	case obstacle != 0:
 		return insufficient("no rule allows this, and a new rule would disagree with the rule in line %d of --user-rules-file; send a request that it allows, or change that rule", obstacle)
 	case p.IsAnonymous():
-		return refuse("no rule allows this without a token; send one, or add to --user-rules-file %s", &missing)
+		return refuse("no rule allows this without a token; send one, or add to --user-rules-file%s", suggestion())
 	case p.rules == noRules && !p.OfProvider && !p.IsVisitor():
-		return insufficient("no rule allows this; use role service for a backend, or start the nodes with a --user-rules-file that has %s", &missing)
+		return insufficient("no rule allows this; use role service for a backend, or start the nodes with a --user-rules-file that has%s", suggestion())
 	}
-	return insufficient("no rule allows this; --user-rules-file would need %s", &missing)
+	return insufficient("no rule allows this; --user-rules-file would need%s", suggestion())
+}
+
+// replacedBy returns the text between a sentence and the rule that it suggests. That is a space, unless the
+// file would be refused because the new rule leaves others without an effect.
+func (r *Rules) replacedBy(suggested rule) string {
+	var lines []string
+	for i := range r.list {
+		// The cheap tests come first, because this runs for each refused request.
+		old := &r.list[i]
+		if old.sharesKeys(&suggested) && suggested.hasGroups(old.groups) && coverOf(append(slices.Clone(r.list), suggested), i) != nil {
+			lines = append(lines, "line "+strconv.Itoa(old.line))
+		}
+	}
+	if lines == nil {
+		return " "
+	}
+	return ", in place of " + strings.Join(lines, " and ") + ", "
 }
 
 // nearestWriter returns the first rule that lets any callers write the counter of a refused write, and the
@@ -107,7 +168,9 @@ func (r *Rules) fitted(missing rule) (_ rule, obstacle int) {
 		variant.claimed = false
 	}
 	for _, candidate := range []rule{missing, variant} {
-		i := slices.IndexFunc(r.list, func(other rule) bool { return pair{other, candidate}.differences() != nil })
+		i := slices.IndexFunc(r.list, func(other rule) bool {
+			return pair{other, candidate}.differences() != nil || other.exposesGate(&candidate) != ""
+		})
 		if i < 0 {
 			return candidate, 0
 		}
@@ -136,9 +199,6 @@ func (p pair) rewritten() []rule {
 	if p.bothAllow(Verb.writes) {
 		p.earlier.while = cmp.Or(p.earlier.while, p.later.while)
 		p.later.while = p.earlier.while
-	}
-	if p.earlier.contains(&p.later) && !slices.ContainsFunc(p.later.may, func(v Verb) bool { return !slices.Contains(p.earlier.may, v) }) {
-		return []rule{p.earlier}
 	}
 	return []rule{p.earlier, p.later}
 }

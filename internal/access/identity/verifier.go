@@ -82,6 +82,14 @@ func NewVerifier(config Config) (*Verifier, error) {
 	return v, nil
 }
 
+// Rules returns the rules for users, which can be nil. So can v.
+func (v *Verifier) Rules() *Rules {
+	if v == nil {
+		return nil
+	}
+	return v.config.Rules
+}
+
 // Authenticate identifies the caller from the bearer token in header. It ignores X-Tally-User.
 // Errors are *counter.Error with counter.Unauthenticated; the response must then set
 // WWW-Authenticate to the result of Challenge. While the node has no keys of a provider, its

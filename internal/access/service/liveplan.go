@@ -77,7 +77,7 @@ func (s *Service) permitPresence(c *Caller, p *query.Part) (*live.Renewal, *coun
 	p.User = cmp.Or(p.User, c.Principal.User)
 	m := counter.Mutation{Operations: []counter.Operation{{Kind: counter.Contribute, Group: p.Group,
 		Counters: []counter.Counter{{Key: p.Key, Value: 1}}, Contributor: p.User, Expiry: p.TTL}}}
-	var usage identity.Usage
+	usage := identity.Usage{IsPresence: true}
 	if err := s.check(c, &m, &usage); err != nil {
 		return nil, err
 	}

@@ -34,7 +34,8 @@ const RULES = `
 - {who: [anyone], groups: ["*"], may: [read, watch]}
 - {who: [users], groups: ["*"], may: [contributors]}
 - {who: [guests, users], groups: ["*"], keys: [likes], may: [contribute], max: 100}
-- {who: [guests, users], groups: ["*"], keys: [viewers, fans], may: [contribute], max: 1, ttl: 90s}
+- {who: [guests, users], groups: ["*"], keys: [viewers], may: [contribute], max: 1, ttl: 90s}
+- {who: [guests, users], groups: ["*"], keys: [fans], may: [contribute], max: 1, ttl: 90s}
 - {who: [guests, users], groups: ["*"], keys: [n, likes, imported, required, views, draft], may: [increase], max: 100}`
 
 describe('platforms', skipFor(missingForBrowser()), () => {
