@@ -56,7 +56,19 @@ type NodeReport struct {
 	HeartbeatTimeoutSeconds   float64 `json:"heartbeatTimeoutSeconds,omitzero"`
 	LeaderLeaseTimeoutSeconds float64 `json:"leaderLeaseTimeoutSeconds,omitzero"`
 
+	// Settings has the settings that all nodes must share, by the names of their flags. A node that is
+	// still starting, or whose version is too old, reports none.
+	Settings map[string]SharedSetting `json:"settings,omitempty"`
+
 	Symptoms Symptoms `json:"symptoms,omitzero"`
+}
+
+// SharedSetting describes the value of a setting that a node uses.
+type SharedSetting struct {
+	// Digest is equal on nodes that use the same value.
+	Digest string `json:"digest"`
+	// AgeSeconds is the time since the node began to use this value, at its start or at a reload.
+	AgeSeconds float64 `json:"ageSeconds"`
 }
 
 // Histogram counts durations. Counts[i] of them took at most Seconds[i]. The last of Counts has no

@@ -57,6 +57,7 @@ func (n *Node) busiestCallers() []counter.ActiveCaller { return n.traffic.Busies
 // report describes this node. It reads the metrics, so that nothing is counted twice.
 func (n *Node) report() counter.NodeReport {
 	report := counter.NodeReport{Version: n.config.Version, StateBytesMax: n.config.StateBytesMax, DiskReserveBytes: n.config.DiskReserveBytes}
+	report.Settings = n.shared.report()
 	report.Symptoms.OverloadRate = n.overload.rate()
 	report.Symptoms.MemoryFull = n.overload.memoryFull.Load()
 	routes := httpapi.CounterRoutes()

@@ -17,7 +17,7 @@ import (
 type callers struct {
 	tokens   *identity.Verifier        // nil for IdentityNone
 	userSigs *identity.UserSigVerifier // nil without UserSigs
-	revoked  int                       // users in Config.RevokedTokensFile
+	revoked  identity.Revocations
 }
 
 func (c *Config) readCallers(provider *identity.Provider) (*callers, error) {
@@ -30,7 +30,14 @@ func (c *Config) readCallers(provider *identity.Provider) (*callers, error) {
 		return nil, err
 	}
 	revoked, err := c.readRevocations()
-	return &callers{tokens, userSigs, len(revoked)}, err
+	return &callers{tokens, userSigs, revoked}, err
+}
+
+// useCallers puts new keys, rules and revocations in force.
+func (n *Node) useCallers(c *callers) {
+	n.callers.Store(c)
+	n.shared.use("user-rules-file", c.tokens.Rules().String())
+	n.shared.use("revoked-tokens-file", c.revoked.String())
 }
 
 // authenticate returns a function that always uses the current keys. It is nil for IdentityNone.
@@ -96,9 +103,9 @@ func (n *Node) reload() error {
 	if err != nil {
 		return err
 	}
-	n.callers.Store(callers)
+	n.useCallers(callers)
 	if n.config.RevokedTokensFile != "" {
-		n.logger.Info("loaded the list of revoked tokens", "users", callers.revoked)
+		n.logger.Info("loaded the list of revoked tokens", "users", len(callers.revoked))
 	}
 	n.service.KeysChanged()
 	if n.redis != nil {

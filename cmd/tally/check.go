@@ -61,8 +61,9 @@ Exit codes:
   0  OK        nothing fails; the line may have a notice, such as that memory or a disk is nearly full
   1  WARNING   the cluster works, but a member does not answer or lags behind, requests are refused,
                idempotency keys are forgotten early, a peer certificate has expired, log time is ahead of
-               the clocks, or the continuous backup fails; with --strict also for a notice, except notices
-               about slow disks, late watchers, elections and timeouts
+               the clocks, the continuous backup fails, or the nodes' rules, revoked tokens, quotas or ban
+               prefixes differ; with --strict also for a notice, except notices about slow disks, late
+               watchers, elections, timeouts and settings that are being changed
   2  CRITICAL  no node answers, there is no leader, too few voters answer for a quorum, --state-bytes-max
                is reached, a disk is full, data is corrupt or differs between nodes, the nodes belong to two
                clusters, a restored node has found the old cluster running, a restore has replaced a node's

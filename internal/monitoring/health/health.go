@@ -57,6 +57,7 @@ func Judge(facts Facts, limits Limits) []counter.Finding {
 	j.members()
 	j.network()
 	j.credentials()
+	j.settings()
 	j.data()
 	j.logTime()
 	j.state()
@@ -76,7 +77,7 @@ func Judge(facts Facts, limits Limits) []counter.Finding {
 // IsAdvice reports whether a finding changes no exit code, even of "tally check --strict". Scripts that
 // wait for OK must keep working with such a cluster.
 func IsAdvice(f counter.Finding) bool {
-	return slices.Contains([]string{watchersLate, repeatedElections, timeoutsTooShort, diskSlow}, f.Code)
+	return slices.Contains([]string{watchersLate, repeatedElections, timeoutsTooShort, diskSlow, settingsChanging}, f.Code)
 }
 
 func rank(f counter.Finding) int {

@@ -60,6 +60,11 @@ func TestJudge(t *testing.T) {
 			f.Views = append(f.Views, health.View{Endpoint: node, Cluster: counter.Cluster{Node: node, ClusterID: cluster}})
 		}
 	}
+	revoked := func(id, digest string, ageSeconds float64) change {
+		return report(id, func(r *counter.NodeReport) {
+			r.Settings = map[string]counter.SharedSetting{"revoked-tokens-file": {Digest: digest, AgeSeconds: ageSeconds}}
+		})
+	}
 	noLeader := func(f *health.Facts) { f.Cluster.Leader = nil }
 	stopped := func(reason counter.Reason) change {
 		return func(f *health.Facts) { f.Cluster.Reason, f.Cluster.NotReady = reason, "why; what to do" }
@@ -109,6 +114,9 @@ func TestJudge(t *testing.T) {
 		"critical comes first": {[]change{func(f *health.Facts) {
 			f.Cluster.Members[0].ReloadFailed, f.Cluster.Members[2].StateHash.Hash = true, "other"
 		}}, "data_differs! reload_failed"},
+		"a rolling change":           {[]change{revoked("n1", "new", 900), revoked("n2", "new", 899), revoked("n3", "old", 9000)}, "settings_changing?"},
+		"a forgotten node":           {[]change{revoked("n1", "new", 900), revoked("n2", "new", 900), revoked("n3", "old", 9000)}, "settings_differ"},
+		"a node without settings":    {[]change{revoked("n1", "new", 900), revoked("n2", "new", 900)}, ""},
 		"a notice comes last":        {[]change{state("n1", 899), archive(counter.Archive{Error: "a"})}, "archive_failing state_nearly_full?"},
 		"state nearly full":          {[]change{state("n1", 801)}, "state_nearly_full?"},
 		"state full for users":       {[]change{state("n1", 999)}, "state_nearly_full"},
