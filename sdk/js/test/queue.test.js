@@ -105,6 +105,14 @@ test('the taps in a closed group are refused together, and are not sent again', 
   assert.deepEqual(sizes(), [5, 2])
 })
 
+test('a ban fails the whole batch, which is not split', async (t) => {
+  const { node, tally, sizes } = await start(t)
+  node.script.push(problem('banned', { status: 403, revision: 1 }))
+  const errors = await Promise.all(['a', 'b', 'a', 'c'].map((group) => tally.increase(group, 'n').catch((error) => error)))
+  assert.deepEqual(errors.map(({ reason, definite, operation }) => [reason, definite, operation]), Array(4).fill(['banned', true, undefined]))
+  assert.deepEqual(sizes(), [4])
+})
+
 test('a change that leaves its batch has an unknown outcome, and its key settles it', async (t) => {
   const { node, tally, mute, values } = await start(t)
   node.script.push(mute)

@@ -349,6 +349,7 @@ const isUnsettled = (error) => error?.reason === 'outcome_unknown'
 
 /** @type {(operations: Operation[], index: number, error: TallyError) => boolean} sending that operation again would be useless */
 function isClosedTo(operations, index, { reason, operation }) {
+  if (reason === 'banned') return true
   return reason === 'group_closed' && operation !== undefined && sameRule(operations[operation], operations[index])
 }
 
