@@ -5,6 +5,10 @@ import "unicode/utf8"
 // IDCharactersMax is the longest ID of the operation Once, in Unicode code points.
 const IDCharactersMax = 256
 
+// MergeGroup is the group in which "tally import --merge" records the IDs of merges. The groups of a
+// file cannot do that, because another file may have none of them.
+const MergeGroup = "tally:merge"
+
 // checkOnce validates the ID and the time to live of the operation Once.
 func (o *Operation) checkOnce() *Error {
 	switch {

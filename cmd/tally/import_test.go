@@ -144,6 +144,29 @@ func TestImportOfATableWithColumns(t *testing.T) {
 	}
 }
 
+// Each refusal names the flag with which the file is then imported.
+func TestRefusalNamesTheFlagThatHelps(t *testing.T) {
+	url := servertest.Start(t).URL()
+	for group, test := range map[string]struct{ file, flags, want string }{
+		"empty":   {"name,n\na,NA\nb,7", "--empty NA", "b\t7\n"},
+		"header":  {"a|6\nb|7", "--header name,n", "a\t6\nb\t7\n"},
+		"object":  {"{\n  \"a\": 6,\n  \"b\": 7\n}", "--header name,n", "a\t6\nb\t7\n"},
+		"highest": {"name,n\na,6\na,7", "--highest a", "a\t7\n"},
+		"lowest":  {"name,n\na,6\na,7", "--lowest a", "a\t6\n"},
+		"chance":  {"name,n\na,2\na,2\na,4", "--no-totals", "a\t8\n"},
+	} {
+		command, flags := []string{"-e", url, "import", "-", "--group", group, "--counter", "{name}=n"}, strings.Fields(test.flags)
+		if group == "chance" {
+			command = append(command, "--add-up")
+		}
+		mustFail(t, flags[0], test.file, command...)
+		mustRun(t, test.file, append(command, flags...)...)
+		if got := mustRun(t, "", "-e", url, "get", group); got != test.want {
+			t.Errorf("%s: got %q", group, got)
+		}
+	}
+}
+
 func TestMergeOfACorrectedFile(t *testing.T) {
 	const file = "group,key,value,expires\npost:1,views,800,\nold,views,1,2020-01-01T00:00:00Z\n"
 	url := servertest.Start(t).URL()

@@ -83,6 +83,9 @@ func TestLargeImportListsHoldsOnlyIfThereAreAny(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if _, err := table.Compare(t.Context(), node.Client(), time.Now(), true); err != nil {
+		t.Fatal(err)
+	}
 	reader := holdReader{node.Client()}
 	check := func(cluster bulk.HoldReader) string {
 		var out strings.Builder

@@ -4,23 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"tally/cmd/tally/internal/bulk"
 )
-
-// parseKeys reads --sums, --exclusive and --if-missing.
-func parseKeys(sums, choices, ifMissing []string) (bulk.Keys, error) {
-	keys := bulk.Keys{Sums: sums, IfMissing: ifMissing}
-	for _, set := range choices {
-		keys.Exclusive = append(keys.Exclusive, strings.Split(set, ","))
-	}
-	if err := keys.Check(); err != nil {
-		return keys, usagef("--sums, --exclusive and --if-missing: %v", err)
-	}
-	return keys, nil
-}
 
 // merge is "tally import --merge".
 func (p *program) merge(ctx context.Context, merge bulk.Merge, result importResult, status *progress) error {
@@ -45,7 +32,7 @@ func (p *program) merge(ctx context.Context, merge bulk.Merge, result importResu
 		return p.print(result.document())
 	}
 	if merged.Superseded > 0 {
-		status.println(fmt.Sprintf("note: rows are left out because the cluster has a newer choice of their user, or their --if-missing counter: %d", merged.Superseded))
+		status.println(fmt.Sprintf("note: rows are left out because the cluster has a newer choice of their user, their --if-missing counter, or a value that is at least as good: %d", merged.Superseded))
 	}
 	if merged.Repeated > 0 {
 		status.println(fmt.Sprintf("note: rows that were already merged in the last %d days are left out: %d; "+

@@ -39,7 +39,7 @@ func parseValue(cell string, thousands bool) (int64, error) {
 	wrong := func(cause string) (int64, error) { return 0, fmt.Errorf("the value %s %s", hint.Shorten(cell), cause) }
 	switch text = strings.Replace(text, "\u2212", "-", 1); {
 	case text == "":
-		return 0, errors.New("the value is empty; write 0, or remove the row")
+		return 0, errors.New("the value is empty; write 0, or pass --empty '' to leave out such rows")
 	case withExponent.MatchString(text):
 		return wrong("has an exponent, so digits may be lost; write all digits, and in a spreadsheet format the column as text")
 	case ambiguousNumber.MatchString(text) && thousands:
@@ -64,7 +64,7 @@ func parseValue(cell string, thousands bool) (int64, error) {
 		}
 		return value, nil
 	}
-	return wrong("is not a whole number; write only digits, such as 1200 or -3")
+	return wrong("is not a whole number; write only digits, such as 1200 or -3, or pass this text to --empty if it stands for no value")
 }
 
 func keepDigit(r rune) rune {

@@ -41,22 +41,22 @@ var fixedColumns = []column{
 
 // prepare sets the columns to read.
 func (o *Options) prepare() {
-	if o.Layout != nil {
-		o.columns = o.Layout.columns
-		return
-	}
 	o.columns = slices.Clone(fixedColumns)
 	o.columns[userColumn].name = cmp.Or(plainSpaces(o.UserColumn), DefaultUserColumn)
+	if o.Layout != nil {
+		o.columns = slices.Clone(o.Layout.columns)
+	} else if o.Users == IgnoreUsers {
+		o.columns[userColumn].name = "\n" // which plainSpaces removes from every name in a file
+	}
+	for _, skip := range o.Skip {
+		if o.columnOf(skip.Column) < 0 {
+			o.columns = append(o.columns, column{name: skip.Column})
+		}
+	}
 }
 
 // columnOf returns the index in columns for a name in the file, or -1.
-func (o *Options) columnOf(name string) int {
-	at := indexOfColumn(o.columns, name)
-	if o.Layout == nil && o.Users == IgnoreUsers && at == userColumn {
-		return -1
-	}
-	return at
-}
+func (o *Options) columnOf(name string) int { return indexOfColumn(o.columns, name) }
 
 func indexOfColumn(columns []column, name string) int {
 	name = plainSpaces(name)
@@ -76,20 +76,15 @@ type record struct {
 	position
 	cells []string
 	has   []bool // the file has the column, or the line has the field
-	// labels has all cells of the row, if the options need them.
-	labels []Label
 }
 
 func (o *Options) newRecord() *record {
 	return &record{cells: make([]string, len(o.columns)), has: make([]bool, len(o.columns))}
 }
 
-// needsLabels reports whether records need the cells of the other columns too.
-func (o *Options) needsLabels() bool { return o.AddUp || len(o.Skip) > 0 }
-
 // reset empties the record for another line.
 func (r *record) reset(at position) {
-	r.position, r.labels = at, r.labels[:0]
+	r.position = at
 	clear(r.cells)
 	clear(r.has)
 }

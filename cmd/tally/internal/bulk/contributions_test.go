@@ -72,6 +72,7 @@ func TestRepeatedRows(t *testing.T) {
 	const header, refused, most = "group,key,user,value\n", "is also in line 2; pass --add-up", "9223372036854775807"
 	addUp := Options{AddUp: true}
 	sums, choice := Options{AddUp: true, Keys: Keys{Sums: []string{"k"}}}, Options{AddUp: true, Keys: Keys{Exclusive: [][]string{{"k", "l"}}}}
+	best := Options{Keys: Keys{Sums: []string{OtherKeys}, Highest: []string{"k"}, Lowest: []string{"l"}}}
 	const undecided = "name the key in --sums to sum such rows, or in --exclusive to count them once"
 	for _, test := range []struct {
 		text    string
@@ -101,16 +102,21 @@ func TestRepeatedRows(t *testing.T) {
 		{header + "g,k,ann,50\ng,k,ann,50", Options{}, refused},
 		{header + "g,k,ann,-1\ng,k,ann,-1", Options{}, refused},
 
+		{header + "g,k,ann,1\ng,k,ann,2", Options{}, "name the key in --highest or --lowest"},
+		{header + "g,k,,1\ng,k,,2", Options{}, "name the key in --highest or --lowest"},
+		{header + "g,k,,-5\ng,k,,-2\ng,k,,-7\ng,l,,4\ng,l,,1\ng,l,,5", best, "g|k|-2|\ng|l|1|"},
+		{header + "g,k,ann,3\ng,k,bob,9\ng,k,ann,9\ng,k,bob,9\ng,k,ann,6", best, "g|k\tbob|9|\ng|k\tann|9|"},
+		{header + "g,k,,1\ng,k,,2\ng,k,,3\ng,m,,1\ng,m,,2", Options{AddUp: true, Keys: best.Keys}, "g|k|3|\ng|m|3|"},
+		{header + "g,m,,1\ng,m,,2", best, refused},
+		{header + "g,k,,50\ng,k,,30\ng,k,ann,10", best, "pass --totals if the rows are totals"},
+
 		{header + "g,k,,50\ng,k,,30\ng,k,ann,10", addUp, "pass --totals if the rows are totals"},
 		{header + "g,k,,50\ng,k,,30\ng,k,ann,10", Options{AddUp: true, Totals: true}, "g|k|80|\ng|k\tann|10|"},
 		{usersHeader + "g,k,,1,1h\ng,k,,1,2h", addUp, "has another expiry in line 2"},
 		{header + "g,k,," + most + "\ng,k,,1", addUp, "does not fit"},
 		{header + "g,k,ann,-" + most + "\ng,k,ann,-1", sums, "does not fit"},
 	} {
-		table, err := Parse([]byte(test.text), now, test.options)
-		if err == nil && describe(table.rows) != test.want || err != nil && !strings.Contains(err.Error(), test.want) {
-			t.Errorf("%q with %+v: got %+v, %v", test.text, test.options, table, err)
-		}
+		wantParsed(t, test.text, test.options, test.want)
 	}
 }
 

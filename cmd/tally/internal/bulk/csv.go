@@ -23,9 +23,8 @@ func (t *Table) parseCSV(text string) error {
 		r.reset(position{Line: in.line})
 		row := in.rest
 		cells, err := in.next(h.separator)
-		for i := 0; err == nil && t.options.needsLabels() && i < min(len(in.cells), len(h.names)); i++ {
-			r.labels = append(r.labels, Label{h.names[i], in.cells[i]})
-		}
+		r.source = row[:len(row)-len(in.rest)]
+		h.fill(r, in.cells)
 		switch {
 		case err != nil:
 			t.problems.addf(&Row{position: r.position}, "%v", err)
@@ -46,7 +45,6 @@ func (t *Table) parseCSV(text string) error {
 			t.problems.addf(&Row{position: r.position}, "the row has %d cells, but the header has %d; write a %q for each empty cell, or open the file in a spreadsheet and save it again",
 				len(in.cells), len(h.names), h.separator)
 		default:
-			h.fill(r, in.cells)
 			if err := t.readNames(r, h, in.trimmed); err != nil {
 				t.problems.addf(&Row{position: r.position}, "%v", err)
 			} else {

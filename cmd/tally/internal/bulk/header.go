@@ -14,7 +14,7 @@ const TitleLinesMax = 20
 
 // header describes the rows of a CSV file.
 type header struct {
-	line      int
+	line      int // 0 for Options.Header
 	separator byte
 	at        []int    // the index of each of Options.columns, -1 if it is missing
 	missing   []string // the required ones among these
@@ -40,6 +40,9 @@ func (o *Options) readHeader(in *csvReader, separator byte) *header {
 // findHeader finds the first line that names the columns. That line also shows the separator. The
 // reader is at the line after it.
 func (t *Table) findHeader(text string) (*header, *csvReader, error) {
+	if t.options.Header != "" {
+		return t.givenHeader(text)
+	}
 	all, titles := text, 0
 	var closest *header
 	for line := 1; text != "" && titles <= TitleLinesMax; line++ {
@@ -69,6 +72,31 @@ func (t *Table) findHeader(text string) (*header, *csvReader, error) {
 	return nil, nil, t.options.unknownHeader(closest)
 }
 
+// givenHeader is findHeader for a file without a header. Its separator is the one that splits the most of
+// its first rows into the columns of Options.Header. In a tie, it is the one that names have least often.
+func (t *Table) givenHeader(text string) (*header, *csvReader, error) {
+	h, most := t.options.readHeader(&csvReader{rest: t.options.Header}, ','), 0
+	if len(h.missing) > 0 {
+		return nil, nil, fmt.Errorf("--header lacks %s; name every column of the file in it, and use those names in the other flags, as in "+
+			"--header page,views --group 'page:{page}' --counter views=views", listNames(h.missing))
+	}
+	for _, separator := range []byte("\t|;,") {
+		in, fitting := &csvReader{rest: text, names: t.options.Names}, 0
+		for range 100 {
+			if _, err := in.next(separator); err == nil && len(in.cells) == h.width {
+				fitting++
+			}
+		}
+		if fitting > most {
+			h.separator, most = separator, fitting
+		}
+	}
+	if most == 0 {
+		return nil, nil, fmt.Errorf("--header has %d columns, unlike the rows of the file; name every column, also those that are not imported", h.width)
+	}
+	return h, &csvReader{rest: text, line: 1, names: t.options.Names}, t.checkHeader(h)
+}
+
 // isCloserThan reports whether h is more likely than an earlier line to be meant as the header.
 func (h *header) isCloserThan(earlier *header) bool {
 	if len(h.missing) != len(earlier.missing) {
@@ -92,8 +120,9 @@ func (o *Options) unknownHeader(h *header) error {
 	if found := listNames(h.names); found != "" {
 		cause += fmt.Sprintf("; line %d has the columns %s", h.line, found)
 	}
+	cause += "\nIf the file has no header, name its columns in their order, as in --header page,views"
 	if o.Layout != nil {
-		return errors.New(cause + "\nIn --group and --counter, name the columns as the file's header does.")
+		return errors.New(cause + "\nIn --group, --counter and --skip, name the columns as the header does.")
 	}
 	return fmt.Errorf("%s\nIf the file has a row for each counter, %s\nIf it has a column for each count, name the columns like this: %s",
 		cause, advice, layoutExample)

@@ -2,6 +2,7 @@ package bulk
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json/jsontext"
 	"errors"
 	"fmt"
@@ -21,6 +22,9 @@ const ignoredShownMax = 20
 // emptyRow is all that an export of no counters has. An import refuses an empty file, because a
 // program that fails leaves one.
 const emptyRow = "{}"
+
+// allowRepeats leaves repeated names to the import, whose errors say more.
+var allowRepeats = jsontext.AllowDuplicateNames(true)
 
 // jsonReader reads objects, each of which is a row.
 type jsonReader struct {
@@ -43,27 +47,47 @@ func (t *Table) parseJSONLines(text string) error {
 	return in.checkFound()
 }
 
-func (t *Table) parseJSONArray(text string) error {
+// parseJSONEntries reads an array of rows, or an object that maps names to counts or to rows.
+func (t *Table) parseJSONEntries(text string) error {
 	in := jsonReader{table: t, found: make([]bool, len(t.options.columns))}
-	// The reader of each object reports a repeated name, with its position.
-	array, r := jsontext.NewDecoder(strings.NewReader(text), jsontext.AllowDuplicateNames(true)), t.options.newRecord()
-	_, err := array.ReadToken()
-	for at := (position{1, true}); err == nil && array.PeekKind() != ']' && len(t.rows) <= RowsMax; at.Line++ {
-		var object jsontext.Value
-		if object, err = array.ReadValue(); err == nil {
-			in.add(string(object), r, at)
+	all, r := jsontext.NewDecoder(strings.NewReader(text), allowRepeats), t.options.newRecord()
+	fields := append(strings.Split(t.options.Header, ","), fixedColumns[valueColumn].name)
+	_, err := all.ReadToken()
+	for at := (position{Line: 1, isEntry: true}); err == nil && all.PeekKind() != ']' && all.PeekKind() != '}' && len(t.rows) <= RowsMax; at.Line++ {
+		var entry jsontext.Value
+		entry, err = all.ReadValue()
+		row := string(entry)
+		if err == nil && text[0] == '{' {
+			entry, err = all.ReadValue()
+			row = rowOfMember(fields, row, string(entry))
+		}
+		if err == nil {
+			in.add(row, r, at)
 		}
 	}
 	if err == nil {
-		_, err = array.ReadToken()
+		_, err = all.ReadToken()
 	}
-	if err == nil && array.InputOffset() < int64(len(text)) {
-		err = errors.New("text follows the array")
+	if err == nil && all.InputOffset() < int64(len(text)) {
+		err = errors.New("text follows it")
 	}
 	if err != nil {
-		return fmt.Errorf("it is not one valid JSON array: %w; check the program that wrote it", err)
+		return fmt.Errorf("it is not one valid JSON array or object: %w; check the program that wrote it, and pass no --header for JSON Lines", err)
 	}
 	return in.checkFound()
+}
+
+// rowOfMember returns an object with a member's name in the first of the fields. The member's value is in
+// the second field, unless it is an object, whose own fields then follow.
+func rowOfMember(fields []string, name, value string) string {
+	rest, isObject := strings.CutPrefix(value, "{")
+	if !isObject {
+		rest = strconv.Quote(fields[1]) + ":" + value + "}"
+	}
+	if strings.TrimSpace(rest) != "}" {
+		rest = "," + rest
+	}
+	return "{" + strconv.Quote(fields[0]) + ":" + name + rest
 }
 
 // add adds the rows of an object to the table, or its problems.
@@ -71,6 +95,7 @@ func (in *jsonReader) add(object string, r *record, at position) {
 	if object == emptyRow {
 		return
 	}
+	at.source = object
 	r.reset(at)
 	err := in.read(object, r)
 	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
@@ -105,6 +130,7 @@ func (in *jsonReader) checkFound() error {
 	if options.Layout == nil {
 		advice = "Rename the fields. If the file has a field for each count, name the fields like this: " + layoutExample
 	}
+	advice += "\nIf the file is one object that maps names to counts or to objects, say what to call them, as in --header page,views --group 'page:{page}' --counter views=views"
 	return fmt.Errorf("no line has %s; the file has the fields %s\n%s", listNames(missing), listNames(present), advice)
 }
 
@@ -115,38 +141,32 @@ func (in *jsonReader) read(line string, r *record) error {
 	}
 	in.line.Reset()
 	in.line.WriteString(line)
-	in.decoder.Reset(&in.line)
+	in.decoder.Reset(&in.line, allowRepeats)
 	_, err := in.decoder.ReadToken()
-	var misnamed error
+	var misnamed, repeated error
 	for err == nil {
 		var name jsontext.Token
 		if name, err = in.decoder.ReadToken(); err != nil || name.Kind() == '}' {
 			break
 		}
-		label := Label{Column: name.String()}
-		if column := in.table.options.columnOf(label.Column); column >= 0 {
+		switch column := in.table.options.columnOf(name.String()); {
+		case column < 0:
+			misnamed = errors.Join(misnamed, in.ignore(name.String()))
+			err = in.decoder.SkipValue()
+		case r.has[column]:
+			repeated = fmt.Errorf("the field %q is there twice; remove or rename one", in.table.options.columns[column].name)
+			err = in.decoder.SkipValue()
+		default:
 			err = in.readField(column, r)
-			label.Text = r.cells[column]
-		} else {
-			misnamed = errors.Join(misnamed, in.ignore(label.Column))
-			label.Text, err = in.readText()
-		}
-		if in.table.options.needsLabels() {
-			r.labels = append(r.labels, label)
 		}
 	}
-	if err != nil {
+	if err := cmp.Or(err, repeated); err != nil {
 		return err
 	}
 	if _, err := in.decoder.ReadToken(); err != io.EOF {
 		return notOneObject
 	}
 	if in.table.options.Layout != nil { // a missing field is like an empty cell
-		for i, c := range in.table.options.columns {
-			if !r.has[i] {
-				r.labels = append(r.labels, Label{Column: c.name})
-			}
-		}
 		return nil
 	}
 	for i, c := range fixedColumns {
@@ -170,15 +190,13 @@ func (in *jsonReader) readField(column int, r *record) error {
 	switch kind := token.Kind(); {
 	case err != nil:
 		return err
-	case r.has[column]:
-		return fmt.Errorf("the field %q is there twice; remove one", c.name)
 	case kind == '0' && c.hasNames && roundedNumber.MatchString(token.String()):
 		return fmt.Errorf("the field %q is the rounded number %s, so digits are lost; write IDs as strings", c.name, hint.Shorten(token.String()))
-	case kind == '"', kind == '0':
+	case kind == '"', kind == '0', (kind == 't' || kind == 'f') && !c.hasNames:
 		r.cells[column] = token.String() // of a number, the digits as they are written
 		if kind == '0' && c.hasNames {
 			in.table.checkFormatted(r.cells[column], r.position)
-		} else if kind == '0' && ambiguousNumber.MatchString(r.cells[column]) {
+		} else if kind == '0' && c.hasCounts && ambiguousNumber.MatchString(r.cells[column]) {
 			r.cells[column] += "0" // in JSON, 2.000 is 2
 		}
 	case kind != 'n' && c == fixedColumns[userColumn]:
@@ -188,18 +206,6 @@ func (in *jsonReader) readField(column int, r *record) error {
 	}
 	r.has[column] = true
 	return nil
-}
-
-// readText reads the value of an ignored field. It returns "" for null.
-func (in *jsonReader) readText() (string, error) {
-	if kind := in.decoder.PeekKind(); kind == '{' || kind == '[' || kind == 'n' || !in.table.options.needsLabels() {
-		return "", in.decoder.SkipValue()
-	}
-	token, err := in.decoder.ReadToken()
-	if err != nil {
-		return "", err
-	}
-	return token.String(), nil
 }
 
 func (in *jsonReader) ignore(name string) error {

@@ -22,11 +22,18 @@ type Keys struct {
 	Exclusive [][]string
 	// IfMissing are the keys of counters that a merge sets only if the cluster lacks them.
 	IfMissing []string
+	// Highest and Lowest are the keys of peaks and best scores, of which the better value stays.
+	Highest, Lowest []string
+}
+
+// notAdded returns the keys that OtherKeys does not stand for.
+func (k Keys) notAdded() []string {
+	return slices.Concat(slices.Concat(k.Exclusive...), k.IfMissing, k.Highest, k.Lowest)
 }
 
 // Check returns an error if a key is invalid, or has two meanings.
 func (k Keys) Check() error {
-	named := slices.Concat(slices.Concat(k.Exclusive...), k.Sums, k.IfMissing)
+	named := append(k.notAdded(), k.Sums...)
 	for i, key := range named {
 		if err := counter.CheckKey(key); err != nil {
 			return err
@@ -41,13 +48,12 @@ func (k Keys) Check() error {
 // CheckNamed returns an error unless k says how to merge each key of the table. A guess would drop
 // gifts, double votes or reopen a poll, and a second merge could not correct that.
 func (k Keys) CheckNamed(t *Table) error {
-	special := slices.Concat(slices.Concat(k.Exclusive...), k.IfMissing)
-	absent, unnamed := slices.Clone(special), map[string]bool{}
+	special, absent, unnamed := k.notAdded(), k.notAdded(), map[string]bool{}
 	for i := range t.fileRows {
 		switch row := &t.fileRows[i]; {
-		case row.User != "" && k.isIfMissing(row.Key):
+		case row.User != "" && slices.Contains(k.IfMissing, row.Key):
 			return fmt.Errorf("%s has %s, but --if-missing is only for counters without contributions; "+
-				"to keep a user's newer contribution, name the key in --exclusive", row.place(), row.what())
+				"name the key in --exclusive to keep a user's newer contribution, or in --highest or --lowest to keep the better one", row.place(), row.what())
 		case slices.Contains(special, row.Key):
 			absent = slices.DeleteFunc(absent, func(key string) bool { return key == row.Key })
 		case !slices.Contains(k.Sums, row.Key):
@@ -59,8 +65,8 @@ func (k Keys) CheckNamed(t *Table) error {
 		return checkSpelling(absent, others)
 	}
 	return fmt.Errorf("no flag says how to merge these keys: %s\n"+
-		"Name counts and gifts in --sums, each like or poll in its own --exclusive, and stock, switches and peaks in --if-missing, "+
-		"such as --sums views,gifts --exclusive yes,no --if-missing open. --sums '*' stands for all keys that no other flag names",
+		"Name counts and gifts in --sums, each like or poll in its own --exclusive, peaks and best scores in --highest or --lowest, "+
+		"and stock and switches in --if-missing. --sums '*' stands for all keys that no other flag names",
 		listNames(others))
 }
 
@@ -78,10 +84,19 @@ func checkSpelling(absent, added []string) error {
 }
 
 func (k Keys) isSum(key string) bool {
-	return slices.Contains(k.Sums, key) || slices.Contains(k.Sums, OtherKeys) && !k.isIfMissing(key) && k.choiceOf(key) == nil
+	return slices.Contains(k.Sums, key) || slices.Contains(k.Sums, OtherKeys) && !slices.Contains(k.notAdded(), key)
 }
 
-func (k Keys) isIfMissing(key string) bool { return slices.Contains(k.IfMissing, key) }
+// keepOf returns which of two values of a key is the better one, or 0 if the key has no best value.
+func (k Keys) keepOf(key string) counter.Keep {
+	switch {
+	case slices.Contains(k.Highest, key):
+		return counter.KeepHighest
+	case slices.Contains(k.Lowest, key):
+		return counter.KeepLowest
+	}
+	return 0
+}
 
 // choiceOf returns the exclusive set with the key, or nil.
 func (k Keys) choiceOf(key string) []string {

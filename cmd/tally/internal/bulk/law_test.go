@@ -135,7 +135,7 @@ func TestImportNeverDropsDoublesOrRenamesARow(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		users, columns := rapid.Bool().Draw(rt, "users"), rapid.Bool().Draw(rt, "columns")
 		facts, prefix := drawFacts(rt, users), ""
-		options := Options{AddUp: rapid.Bool().Draw(rt, "addUp"), Names: rapid.SampledFrom([]Names{Spreadsheet, Exact}).Draw(rt, "names"), Keys: Keys{Sums: []string{"gifts"}, Exclusive: [][]string{{likeKey}}}}
+		options := Options{NoTotals: true, AddUp: rapid.Bool().Draw(rt, "addUp"), Names: rapid.SampledFrom([]Names{Spreadsheet, Exact}).Draw(rt, "names"), Keys: Keys{Sums: []string{"gifts"}, Exclusive: [][]string{{likeKey}}}}
 		if columns {
 			options.Layout, prefix = layoutOf(t, users, "item:{item name}", "gifts=Gifts", "likes=Likes"), "item:"
 			options.Users = map[bool]Users{true: RequireUsers, false: IgnoreUsers}[users]

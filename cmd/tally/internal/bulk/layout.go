@@ -135,7 +135,7 @@ func (l *Layout) fill(t template, cells []string) (string, error) {
 func (t *Table) addCounts(l *Layout, r *record) {
 	for _, c := range l.counters {
 		cell := r.cells[c.column]
-		if strings.TrimSpace(cell) == "" || t.options.Names == MySQL && cell == "NULL" {
+		if strings.TrimSpace(cell) == "" || t.options.isEmpty(cell) || t.options.Names == MySQL && cell == "NULL" {
 			continue
 		}
 		row := Row{position: r.position}
@@ -158,6 +158,5 @@ func (t *Table) addCounts(l *Layout, r *record) {
 			continue
 		}
 		t.rows = append(t.rows, row)
-		t.addToSum(c, r, &row)
 	}
 }

@@ -136,18 +136,70 @@ func TestMistakesInTablesAreNamed(t *testing.T) {
 func TestNotesOnTables(t *testing.T) {
 	layout := layoutOf(t, false, "video:{Content}", "views=Views")
 	for text, want := range map[string]string{
-		"Content,Title,Views\na,A,3":              "[]",
-		"Content,Views\nTotal,3\na,3":             "line 2 looks like the total of the other rows; it is imported like them, so pass --skip 'Content=Total'",
-		"Content,Views\na,50\nb,30\nc,21\n合計,100": "line 5 looks like the total of the other rows; it is imported like them, so pass --skip 'Content=合計'",
-		"Content,Views\na,50\nb,30\nc,40":         "[]",
-		"Content,Views\na,50\nb,50":               "[]",
-		"Content,Title,Views,\na,A,":              "[]",
-		"Content,Views,expires\na,3,1h":           "sets no expiry times",
+		"Content,Title,Views\na,A,3":    "[]",
+		"Content,Title,Views,\na,A,":    "[]",
+		"Content,Views,expires\na,3,1h": "sets no expiry times",
 	} {
 		if table, err := Parse([]byte(text), now, Options{Layout: layout}); err != nil || !strings.Contains(fmt.Sprint(table.Notes), want) {
 			t.Errorf("%q: got %+v, %v", text, table, err)
 		}
 	}
+}
+
+func TestTextsThatStandForNoValue(t *testing.T) {
+	layout, empty := layoutOf(t, false, "{Land}", "north=North", "south=South"), []string{"NA", "not stocked", "–"}
+	for _, test := range []struct {
+		text    string
+		options Options
+		want    string
+	}{
+		{"Land,North,South\nNA,12,not stocked\nDE, NA ,7\nFR,–,–", Options{Layout: layout, Empty: empty}, "DE|south|7|\nNA|north|12|"},
+		{`[{"Land":"DE","North":"NA","South":0}]`, Options{Layout: layout, Empty: empty}, "DE|south|0|"},
+		{"group,key,value\nNA,k,1\ng,k,NA", Options{Empty: empty}, "NA|k|1|"},
+		{"group,key,value\ng,k,1\ng,l,", Options{Empty: []string{""}}, "g|k|1|"},
+		{"group,key,value\ng,k,1\ng,l,", Options{Empty: empty}, "pass --empty ''"},
+		{"Land,North,South\nDE,n/a,7", Options{Layout: layout, Empty: empty}, "pass this text to --empty"},
+	} {
+		wantParsed(t, test.text, test.options, test.want)
+	}
+}
+
+func TestFilesWithoutAHeader(t *testing.T) {
+	const both = "a, b|views|940|\nc|views|7|"
+	layout := layoutOf(t, false, "{page}", "views=views")
+	for _, test := range []struct{ text, header, want string }{
+		{"a, b|940\nc|7\n", "page,views", both},
+		{"a, b|940", "Page, Views", "a, b|views|940|"},
+		{"\n\"a, b\",940\r\nc,7", "page,views", both},
+		{"1;a, b;940;x\n2;c;7;y", ",page,views,", both},
+		{"940\ta, b\n7\tc", "views,page", both},
+		{"a|b,940\nc,7", "page,views", "a|b|views|940|\nc|views|7|"},
+		{"{1}|940", "page,views", "{1}|views|940|"},
+		{"Page,Views\nc,7", "page,views", "c|views|7|"},
+		{"Path,Hits\nc,7", "page,views", `line 1: in the column "views", the value "Hits"`},
+		{"c|7\nd|e|8", "page,views", "line 2: the row has 3 cells"},
+		{"c|7|8", "page,views", "--header has 2 columns, unlike the rows"},
+		{"c|7", "page,hits", `--header lacks "views"`},
+		{"c|7|8", "page,views,views", "is there twice"},
+		{"c|7", "", "as in --header page,views"},
+
+		{"{\n  \"a, b\": 940,\n  \"c\": \"7\",\n  \"d\": null\n}\n", "page,views", both},
+		{`{"a, b": {"views": 940, "x": []}, "c": {"Views": 7}, "d": { }}`, "page", both},
+		{`{"page": 1, "views": 2}`, "page,views", "page|views|1|\nviews|views|2|"},
+		{`{"c": 7, "c": 8}`, "page,views", `entry 2: the counter "views" of "c" is also in entry 1`},
+		{`{"c": {"page": "d", "views": 7}}`, "page", `entry 1: the field "page" is there twice`},
+		{`{"c": [7]}`, "page,views", `entry 1: the field "views" must be a string or a number`},
+		{`{"c": 7}`, "page", `no line has "views"`},
+		{`{"c": 7, "d"`, "page,views", "it is not one valid JSON array or object"},
+		{`{"c": 7}` + "\n" + `{"d": 8}`, "page,views", "pass no --header for JSON Lines"},
+		{`[{"page": "c", "views": 7}]`, "page,views", "leave out --header"},
+		{"{\n  \"c\": 7\n}", "", "as in --header page,views"},
+		{"{\n  \"c\": {\n    \"views\": 7\n  }\n}", "", "as in --header page,views"},
+		{"{\n  \"page\": \"c\",\n  \"views\": 7\n}", "", "c|views|7|"},
+	} {
+		wantParsed(t, test.text, Options{Layout: layout, Header: test.header}, test.want)
+	}
+	wantParsed(t, "g|k|ann|7", Options{Header: "group,key,user,value"}, "g|k\tann|7|")
 }
 
 func FuzzParseLayout(f *testing.F) {

@@ -42,7 +42,7 @@ type MergeCluster interface {
 // Merged counts rows by what has become of them.
 type Merged struct {
 	Added      int `json:"added"`
-	Superseded int `json:"superseded"` // by a counter or a user's choice in the cluster
+	Superseded int `json:"superseded"` // by a counter, a user's choice or a better value in the cluster
 	Repeated   int `json:"repeated"`   // that an earlier run has handled
 	Expired    int `json:"-"`          // the command reports them as skipped
 }
@@ -58,7 +58,7 @@ func (m Merge) Check(ctx context.Context) error {
 			problems.addf(total, "without its contributions, %s does not fit a signed 64-bit integer; correct the total", total.what())
 		}
 	}
-	if err := problems.err(); err != nil {
+	if err := problems.err(); err != nil || len(m.Table.fileRows) == 0 {
 		return err
 	}
 	err := m.eachRequest(ctx, func(r mergeRequest) error {
@@ -74,6 +74,9 @@ func (m Merge) Check(ctx context.Context) error {
 
 // Write adds the rows. Call Check first. After an error other than *Incomplete, no counter was changed.
 func (m Merge) Write(ctx context.Context, progress Progress) (Merged, error) {
+	if len(m.Table.fileRows) == 0 { // such a file takes no ID
+		return Merged{}, nil
+	}
 	if err := m.recordID(ctx); err != nil {
 		return Merged{}, err
 	}
@@ -100,8 +103,11 @@ func (m Merge) Write(ctx context.Context, progress Progress) (Merged, error) {
 // send applies a request without the rows that the cluster has superseded. It records the request's ID
 // even if no row is left, or another run would add a vote after its user has withdrawn the newer one.
 func (m Merge) send(ctx context.Context, r mergeRequest) (Merged, error) {
-	for size, expired := len(r.rows), 0; ; {
+	for size, expired, refused := len(r.rows), 0, false; ; refused = true {
 		expired += r.dropExpired()
+		if err := m.lookUp(ctx, &r, refused); err != nil {
+			return Merged{}, err
+		}
 		operations, owners := r.operations()
 		result, err := m.Cluster.Batch(ctx, operations)
 		at, _ := refusedOperation(err, len(operations))
@@ -116,32 +122,32 @@ func (m Merge) send(ctx context.Context, r mergeRequest) (Merged, error) {
 			return Merged{Added: added, Superseded: size - added - expired, Expired: expired}, nil
 		case errors.Is(err, counter.AlreadyApplied):
 			return Merged{Repeated: size - expired, Expired: expired}, nil
-		case at >= 0 && (errors.Is(err, counter.ConditionFailed) || errors.Is(err, counter.CounterInUse) && operations[at].Keep != 0):
+		case at >= 0 && errors.Is(err, counter.ConditionFailed): // the next lookUp finds the cause
+		case at >= 0 && errors.Is(err, counter.CounterInUse) && r.rows[owners[at]].yieldsToShares():
 			r.rows = slices.Delete(r.rows, owners[at], owners[at]+1)
-			if err := m.dropSuperseded(ctx, &r); err != nil {
-				return Merged{}, err
-			}
 		default:
 			return Merged{}, r.locate(err, owners)
 		}
 	}
 }
 
-// dropSuperseded removes the rows whose rivals the cluster has. A refusal names only one such row, so
-// each of them would otherwise cost a log entry.
-func (m Merge) dropSuperseded(ctx context.Context, r *mergeRequest) error {
-	var guarded []*mergeRow
+// lookUp finds out which of the rows with a deadline the cluster already has. After a refusal, it also
+// removes all superseded rows, because a refusal names only one, and each refusal costs a log entry.
+func (m Merge) lookUp(ctx context.Context, r *mergeRequest, refused bool) error {
+	var unknown []*mergeRow
 	for i := range r.rows {
-		if r.rows[i].rivals().Keys != nil {
-			guarded = append(guarded, &r.rows[i])
+		if row := &r.rows[i]; row.expires() || refused && row.hasRivals() {
+			unknown = append(unknown, row)
 		}
 	}
-	superseded := map[Row]bool{}
-	err := readEach(ctx, m.Cluster.Query, guarded, (*mergeRow).rivals, func(row *mergeRow, found *counter.Reading) {
-		superseded[row.Row] = row.ifMissing && len(found.Counters) > 0 ||
-			slices.ContainsFunc(found.Contributions, func(c counter.Contribution) bool { return c.Value != 0 })
+	err := readEach(ctx, m.Cluster.Query, unknown, (*mergeRow).rivals, func(row *mergeRow, found *counter.Reading) {
+		row.exists, row.hasDeadline = len(found.Counters) > 0, found.Expires[row.Key] != 0
+		if row.User != "" {
+			row.exists = slices.ContainsFunc(found.Contributions, func(c counter.Contribution) bool { return c.Value != 0 })
+			row.hasDeadline = contributionTo(found, row.Key).ExpiresMs != 0
+		}
 	})
-	r.rows = slices.DeleteFunc(r.rows, func(row mergeRow) bool { return superseded[row.Row] })
+	r.rows = slices.DeleteFunc(r.rows, func(row mergeRow) bool { return row.exists && row.hasRivals() })
 	return err
 }
 
@@ -162,7 +168,7 @@ func (r *mergeRequest) locate(err error, owners []int) error {
 
 // eachRequest calls send for the requests of several parts at a time, like each.
 func (m Merge) eachRequest(ctx context.Context, send func(mergeRequest) error) error {
-	return each(ctx, mergesInFlight, parts(m.Table.fileRows), func(running context.Context, rows []Row) error {
+	return each(ctx, mergesInFlight, parts(m.Table.fileRows, 1), func(running context.Context, rows []Row) error {
 		for r := range m.requestsOf(rows) {
 			if err := running.Err(); err != nil {
 				return err

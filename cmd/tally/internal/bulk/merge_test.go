@@ -150,6 +150,100 @@ func TestMergeKeepsDeadlinesAndIsRememberedForAWeek(t *testing.T) {
 	}
 }
 
+// interrupted is a cluster on which clients act just before the first write of a counter or contribution.
+type interrupted struct {
+	MergeCluster
+	once sync.Once
+	act  func()
+}
+
+func (c *interrupted) Batch(ctx context.Context, operations []counter.Operation, _ ...client.CallOption) (counter.Result, error) {
+	if slices.ContainsFunc(operations, func(o counter.Operation) bool { return !o.Kind.Info().Guards }) {
+		c.once.Do(c.act)
+	}
+	return c.MergeCluster.Batch(ctx, operations)
+}
+
+func TestMergeGivesDeadlinesOnlyToWhatItCreates(t *testing.T) {
+	const soon, late = "2098-01-01T00:00:00.000Z", "2099-01-01T00:00:00.000Z"
+	for _, user := range []string{"", "ann"} {
+		for _, keys := range []Keys{sumAll, {Highest: []string{"k"}}} {
+			for _, test := range []struct{ before, meanwhile, want string }{
+				{want: soon},
+				{before: "3,"},
+				{before: "3," + late, want: late},
+				{meanwhile: "3,"},
+				{meanwhile: "3," + late, want: late},
+			} {
+				c, row := newMachineCluster(fsm.HighestLevel), usersHeader+"g,k,"+user+","
+				load := func(cells string) {
+					if cells == "" {
+						return
+					}
+					if err := parse(t, row+cells).Write(t.Context(), c, noProgress); err != nil {
+						t.Error(err)
+					}
+				}
+				load(test.before)
+				merged, err := Merge{Table: parse(t, row+"5,"+soon), Cluster: &interrupted{MergeCluster: c, act: func() { load(test.meanwhile) }}, Keys: keys}.Write(t.Context(), noProgress)
+				value := 5
+				if keys.Sums != nil && test.before+test.meanwhile != "" {
+					value = 8
+				}
+				if got, _ := c.export(t.Context(), CSV); err != nil || merged.Added != 1 || !strings.HasSuffix(got, fmt.Sprintf("g,k,%s,%d,%s\n", user, value, test.want)) {
+					t.Errorf("%+v with %+v: got %+v, %v and\n%s", test, keys, merged, err, got)
+				}
+			}
+		}
+	}
+}
+
+func TestMergeKeepsTheBetterValue(t *testing.T) {
+	calls := servertest.Start(t).Client()
+	keys := Keys{Highest: []string{"peak", "score"}, Lowest: []string{"low", "lap"}}
+	const live = "a,peak,,60\na,low,,60\nb,peak,,200\nb,low,,200\nzero,peak,,0\ng,score,ann,30\ng,score,bob,700\ng,lap,ann,30\ng,lap,bob,700\nnew,lap,ann,4"
+	const file = "a,peak,,100\na,low,,100\nb,peak,,100\nb,low,,100\nzero,peak,,-1\nc,peak,,-5\nc,low,,5\nnew,lap,,0\n" +
+		"g,score,,1401\ng,score,ann,900\ng,score,bob,500\ng,score,cy,1\ng,lap,ann,900\ng,lap,bob,500"
+	if err := parse(t, usersHeader+live).Write(t.Context(), calls, noProgress); err != nil {
+		t.Fatal(err)
+	}
+	merged, err := run(t, Merge{Table: parse(t, usersHeader+file), Cluster: calls, Keys: keys, ID: "a"})
+	if want := (Merged{Added: 8, Superseded: 6}); merged != want || err != nil {
+		t.Errorf("got %+v, %v; want %+v", merged, err, want)
+	}
+	for name, want := range map[string]int64{
+		"a peak": 100, "a low": 60, "b peak": 200, "b low": 100, "zero peak": 0, "c peak": -5, "c low": 5, "new lap": 4, "g score": 900 + 700 + 1, "g lap": 30 + 500,
+	} {
+		group, key, _ := strings.Cut(name, " ")
+		wantValue(t, calls, group, key, want)
+	}
+	keys.Highest, keys.Lowest = keys.Lowest, keys.Highest
+	if _, err := run(t, Merge{Table: parse(t, usersHeader+file), Cluster: calls, Keys: keys, ID: "a"}); !errors.Is(err, ErrOtherFile) {
+		t.Errorf("with other flags: got %v", err)
+	}
+}
+
+// The IDs were taken from the change feed after a merge of this file by 0.25.0, with --merge-id undo.
+func TestMergeOfTheLastReleaseIsResumed(t *testing.T) {
+	calls := servertest.Start(t).Client()
+	merge := Merge{Table: parse(t, usersHeader+"g,open,,1\ng,views,,10,2099-01-01T00:00:00Z\ng,likes,ann,1"), Cluster: calls, ID: "undo",
+		Keys: Keys{Sums: []string{"views"}, Exclusive: [][]string{{"likes"}}, IfMissing: []string{"open"}}}
+	stored := []counter.Operation{
+		once(counter.MergeGroup, "merge:WAxe2NhOdBH8sTZllMjdFg", time.Hour), once(counter.MergeGroup, "merge:SFuuAyzDxA6C5fWpzNwjmw", time.Hour),
+		once("g", "merge:LjJLKhDANt7GwRb9c61B9A", time.Hour),
+	}
+	if _, err := calls.Batch(t.Context(), stored); err != nil {
+		t.Fatal(err)
+	}
+	if merged, err := run(t, merge); merged != (Merged{Repeated: 3}) || err != nil {
+		t.Errorf("got %+v, %v", merged, err)
+	}
+	merge.Table = parse(t, usersHeader+"h,views,,10")
+	if _, err := run(t, merge); !errors.Is(err, ErrOtherFile) {
+		t.Errorf("another file: got %v", err)
+	}
+}
+
 // A misspelled key would leave the real one to '*', which adds it.
 func TestOtherKeysHideNoMisspelledKey(t *testing.T) {
 	table := parse(t, usersHeader+"g,views,,5\ng,peak,,3\ng,stock:a,,7\ng,yes,ann,1\ng,no,bob,1")
@@ -161,7 +255,7 @@ func TestOtherKeysHideNoMisspelledKey(t *testing.T) {
 		{"*", "yes, no", "peak", `" no"`},
 		{"*", "yes,no", "stock:*", `"stock:*"`},
 	} {
-		keys := Keys{strings.Split(test.sums, ","), [][]string{strings.Split(test.exclusive, ",")}, strings.Split(test.ifMissing, ",")}
+		keys := Keys{Sums: strings.Split(test.sums, ","), Exclusive: [][]string{strings.Split(test.exclusive, ",")}, IfMissing: strings.Split(test.ifMissing, ",")}
 		if err := keys.CheckNamed(table); (err == nil) != (test.want == "") || !strings.Contains(fmt.Sprint(err), test.want) {
 			t.Errorf("%+v: got %v", test, err)
 		}

@@ -10,51 +10,42 @@ import (
 	"tally/counter"
 )
 
-// MergeGroup is the group that remembers the IDs of merges. It has no counters. The groups of a file
-// cannot do that, because another file may have none of them.
-const MergeGroup = "tally:merge"
-
 // The errors of a merge whose ID is taken.
 var (
 	ErrOtherFile = errors.New("it names a merge of other rows, or with other flags, or one that began more than 7 days ago")
 	ErrOldMerge  = errors.New("version 0.24.0 or earlier has merged some of these rows under it")
 )
 
-// The indexes of Merge.identity.
-const (
-	thisFile = iota
-	anyFile
-)
+// thisFile is the index of the ID in Merge.identity that only a merge of the same file has.
+const thisFile = 0
 
 // identity returns the deduplication IDs that bind the merge's ID to its file. A refusal names the first
-// ID that the cluster knows.
+// ID that the cluster knows. Their copies make the memory quota of the file's tenant count them.
 //
 // The file is identified by the IDs of its requests. A version that divides a file in another way
 // therefore refuses to resume the merge, instead of adding rows twice.
 func (m Merge) identity() []counter.Operation {
 	names := []string{m.ID, "file"}
-	for rows := range parts(m.Table.fileRows) {
+	for rows := range parts(m.Table.fileRows, 1) {
 		for r := range m.requestsOf(rows) {
 			names = append(names, r.id)
 		}
 	}
+	file, name, own := onceID(names...), onceID(m.ID, "name"), m.Table.fileRows[0].Group
 	return []counter.Operation{
-		thisFile: once(MergeGroup, onceID(names...), MergeMemory),
-		anyFile:  once(MergeGroup, onceID(m.ID, "name"), mergeIDMemory),
+		once(counter.MergeGroup, file, MergeMemory), once(own, file, MergeMemory),
+		once(counter.MergeGroup, name, mergeIDMemory), once(own, name, mergeIDMemory),
 	}
 }
 
 // recordID returns ErrOtherFile if the ID is taken. It is atomic, so that holds also for two merges that
-// start together. A file without rows takes no ID.
+// start together.
 func (m Merge) recordID(ctx context.Context) error {
-	if len(m.Table.fileRows) == 0 {
-		return m.checkID(ctx)
-	}
 	_, err := m.Cluster.Batch(ctx, m.identity())
 	if !errors.Is(err, counter.AlreadyApplied) {
 		return err
 	}
-	if at, _ := refusedOperation(err, 2); at == thisFile {
+	if at, _ := refusedOperation(err, 1); at == thisFile {
 		return nil
 	}
 	return ErrOtherFile
@@ -64,13 +55,13 @@ func (m Merge) recordID(ctx context.Context) error {
 func (m Merge) checkID(ctx context.Context) error {
 	switch at, err := m.firstKnown(ctx, m.identity()); {
 	case errors.Is(err, counter.Forbidden):
-		return fmt.Errorf("%w\nA merge records its ID in the group %s, so the token must cover that group too", err, MergeGroup)
+		return fmt.Errorf("%w\nA merge records its ID in the group %s, so the token must cover that group too", err, counter.MergeGroup)
 	case err != nil || at == thisFile:
 		return err
-	case at == anyFile:
+	case at >= 0:
 		return ErrOtherFile
 	}
-	return each(ctx, batchesInFlight, parts(m.Table.fileRows), func(running context.Context, rows []Row) error {
+	return each(ctx, batchesInFlight, parts(m.Table.fileRows, 1), func(running context.Context, rows []Row) error {
 		for ids := range slices.Chunk(m.oldIDs(rows), lookupsMax) {
 			if at, err := m.firstKnown(running, ids); err != nil || at >= 0 {
 				return cmp.Or(err, ErrOldMerge)
@@ -89,7 +80,7 @@ func (m Merge) firstKnown(ctx context.Context, ids []counter.Operation) (int, er
 	operations := slices.Clip(ids)
 	for value := range int64(2) {
 		required := []counter.Counter{{Key: "merge", Value: value}}
-		operations = append(operations, counter.Operation{Kind: counter.Require, Group: MergeGroup, Counters: required})
+		operations = append(operations, counter.Operation{Kind: counter.Require, Group: counter.MergeGroup, Counters: required})
 	}
 	switch _, err := m.Cluster.Batch(ctx, operations); {
 	case errors.Is(err, counter.AlreadyApplied):

@@ -22,10 +22,13 @@ const mergeRowsMax = 200
 type mergeRow struct {
 	Row
 	ifMissing bool
+	keep      counter.Keep // of a best value
 	// choice has the sorted keys of the exclusive set, if the row is a contribution to one.
 	choice []string
 	// counterExpiry is the expiry that the file gives to the row's counter.
 	counterExpiry counter.Expiry
+	// Merge.lookUp sets whether the cluster has one of the row's rivals, and whether that expires.
+	exists, hasDeadline bool
 }
 
 // mergeRequest is the unit of a merge. It is applied whole and at most once.
@@ -58,9 +61,12 @@ func (m Merge) requestsOf(rows []Row) iter.Seq[mergeRequest] {
 func (m Merge) rowsToMerge(all []Row) iter.Seq[mergeRow] {
 	return func(yield func(mergeRow) bool) {
 		for rows := range runs(all, sameCounter) {
-			var expiry counter.Expiry
+			expiry, keep := counter.Expiry{}, m.Keys.keepOf(rows[0].Key)
 			if total := totalOf(rows); total != nil {
-				plain := mergeRow{Row: *total, ifMissing: m.Keys.isIfMissing(total.Key)}
+				plain := mergeRow{Row: *total, ifMissing: slices.Contains(m.Keys.IfMissing, total.Key)}
+				if len(rows) == 1 { // otherwise the contributions are the best values, and the counter is their sum
+					plain.keep = keep
+				}
 				plain.Value, expiry = plainCount(rows).Int64(), total.Expiry
 				if !yield(plain) {
 					return
@@ -69,7 +75,7 @@ func (m Merge) rowsToMerge(all []Row) iter.Seq[mergeRow] {
 			choice := slices.Sorted(slices.Values(m.Keys.choiceOf(rows[0].Key)))
 			for _, row := range rows {
 				// A contribution of 0 is the same as none.
-				if row.User != "" && row.Value != 0 && !yield(mergeRow{Row: row, choice: choice, counterExpiry: expiry}) {
+				if row.User != "" && row.Value != 0 && !yield(mergeRow{Row: row, keep: keep, choice: choice, counterExpiry: expiry}) {
 					return
 				}
 			}
@@ -81,7 +87,7 @@ func (m Merge) rowsToMerge(all []Row) iter.Seq[mergeRow] {
 func (m Merge) newRequest(rows []mergeRow) mergeRequest {
 	var content []byte
 	for _, r := range rows {
-		content = fmt.Appendf(content, "%q %q %q %d %t %q", r.Group, r.Key, r.User, r.Value, r.ifMissing, r.choice)
+		content = fmt.Appendf(content, "%q %q %q %d %t %q%s", r.Group, r.Key, r.User, r.Value, r.ifMissing, r.choice, r.keep)
 		if r.expires() {
 			content = fmt.Appendf(content, " %d %d", r.Expiry.Rule, r.Expiry.Ms)
 		}
@@ -132,9 +138,11 @@ func (r *mergeRequest) operations() (operations []counter.Operation, owners []in
 	return operations, owners
 }
 
+// appendOperations gives the row's deadline only to a counter or contribution that it creates, because a
+// permanent one would otherwise expire with all that it had before.
 func (r *mergeRow) appendOperations(operations []counter.Operation, tiebreak int64) []counter.Operation {
-	o := counter.Operation{Kind: counter.Increase, Group: r.Group, Contributor: r.User, Counters: []counter.Counter{{Key: r.Key, Value: r.Value}}}
-	if r.expires() { // a deadline that the cluster already has stays
+	o := counter.Operation{Kind: counter.Increase, Group: r.Group, Contributor: r.User, Counters: []counter.Counter{{Key: r.Key, Value: r.Value}}, Keep: r.keep}
+	if r.expires() && (!r.exists || r.hasDeadline) { // that deadline stays, but it can pass before the write
 		o.Expiry = r.Expiry
 		o.Expiry.IfNone = true
 	}
@@ -144,26 +152,34 @@ func (r *mergeRow) appendOperations(operations []counter.Operation, tiebreak int
 		if r.Value < 0 {
 			o.Keep = counter.KeepHighest
 		}
-	case r.choice != nil:
+	case r.keep != 0 && r.User == "":
+		o.Kind = counter.Set
+	case r.keep != 0, r.choice != nil:
 		o.Kind, o.Tiebreak = counter.Contribute, tiebreak
 	case r.User != "":
 		o.Kind, o.Tiebreak = counter.IncreaseContribution, tiebreak
 	}
-	if rivals := r.rivals(); rivals.Keys != nil {
+	if r.hasRivals() || r.expires() && !r.exists {
 		zero := counter.Bounds{}.WithMin(0).WithMax(0)
-		operations = append(operations, counter.Operation{Kind: counter.Require, Group: r.Group, Contributor: r.User, Keys: rivals.Keys, Bounds: zero})
+		operations = append(operations, counter.Operation{Kind: counter.Require, Group: r.Group, Contributor: r.User, Keys: r.rivals().Keys, Bounds: zero})
 	}
 	return append(operations, o)
 }
 
-// rivals returns the counters or contributions that supersede the row if the cluster has one of them.
-// For a sum, it has no keys.
+// rivals returns the counters or contributions whose existence decides what the row does.
 func (r *mergeRow) rivals() client.Part {
-	if r.ifMissing {
-		return client.Part{Group: r.Group, Keys: []string{r.Key}}
+	if r.choice == nil {
+		return r.part()
 	}
 	return client.Part{Group: r.Group, Keys: r.choice, User: r.User}
 }
+
+// hasRivals reports whether the row is superseded if the cluster has one of its rivals.
+func (r *mergeRow) hasRivals() bool { return r.ifMissing || r.choice != nil }
+
+// yieldsToShares reports whether the row is superseded if its counter has holds or contributions. A best
+// value of 0 is the row of a leaderboard without entries.
+func (r *mergeRow) yieldsToShares() bool { return r.ifMissing || r.keep != 0 && r.Value == 0 }
 
 // hasExpired reports whether the row or its counter has expired. Nodes would refuse such a deadline,
 // and a contribution would bring its expired counter back without one.

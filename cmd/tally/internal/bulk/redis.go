@@ -97,7 +97,6 @@ func ReadRedis(ctx context.Context, source Redis) (*Table, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.table.sort()
 	r.table.finish(time.Now().UnixMilli())
 	return r.table, r.table.problems.err()
 }

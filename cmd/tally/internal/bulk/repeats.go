@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"tally/counter"
 	"tally/internal/encoding/hint"
 )
 
@@ -14,7 +15,11 @@ func (t *Table) combine(rows []Row) []Row {
 		return rows
 	}
 	hasUsers := slices.ContainsFunc(rows, func(r Row) bool { return r.User != "" })
-	isSum, isChoice := t.options.Keys.isSum(rows[0].Key), t.options.Keys.choiceOf(rows[0].Key) != nil
+	keys, key := &t.options.Keys, rows[0].Key
+	isSum, isChoice, keep := keys.isSum(key), keys.choiceOf(key) != nil, keys.keepOf(key)
+	if t.options.AddUp && !t.options.NoTotals && keep == 0 {
+		t.checkTotals(rows, hasUsers)
+	}
 	kept, seen := rows[:0], map[string]int{}
 	for _, row := range rows {
 		at, repeated := seen[row.User]
@@ -31,21 +36,26 @@ func (t *Table) combine(rows []Row) []Row {
 			t.problems.addf(&row, "%s is %d here, but %d in %s; keep one of the rows", row.what(), row.Value, first.Value, first.place())
 		case given && isChoice:
 			t.remark("rows that repeat a user's choice", "each choice counts once", row.User, row.position)
-		case given && !isSum:
-			t.problems.addf(&row, "%s is also in %s; pass --add-up, and name the key in --sums to sum such rows, or in --exclusive to count them once",
-				row.what(), first.place())
-		case !t.options.AddUp:
-			t.problems.addf(&row, "%s is also in %s; pass --add-up to sum such rows, or leave some out with --skip 'COLUMN=TEXT'; "+
-				"if a column says whose counts they are, name it in --user-column", row.what(), first.place())
+		case given && !isSum && keep == 0:
+			t.problems.addf(&row, "%s is also in %s; pass --add-up, and name the key in --sums to sum such rows, or in --exclusive to count them once; "+
+				"to keep the best row, name the key in --highest or --lowest", row.what(), first.place())
+		case !t.options.AddUp && keep == 0:
+			t.problems.addf(&row, "%s is also in %s; pass --add-up to sum such rows, name the key in --highest or --lowest to keep the best one, "+
+				"or leave some out with --skip 'COLUMN=TEXT'; if a column says whose counts they are, name it in --user-column", row.what(), first.place())
 		case !given && hasUsers && !t.options.Totals: // probably the NULLs of deleted accounts
-			t.problems.addf(&row, "the user is empty here and in %s, so the sum of these rows would replace the total of %s; "+
+			t.problems.addf(&row, "the user is empty here and in %s, so these rows would replace the total of %s; "+
 				"name the users, or pass --totals if the rows are totals", first.place(), row.what())
+		case keep != 0:
+			if row.Value != first.Value && (row.Value > first.Value) == (keep == counter.KeepHighest) {
+				*first = row
+			}
 		case !fits || given && sum == math.MinInt64:
 			t.problems.addf(&row, "with this row, %s does not fit a signed 64-bit integer; count in a larger unit", row.what())
 		default:
 			first.Value = sum
 		}
 	}
+	slices.SortFunc(kept, func(a, b Row) int { return a.Line - b.Line }) // a tie goes to the user who reached it first
 	return kept
 }
 

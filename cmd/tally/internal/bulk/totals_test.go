@@ -1,10 +1,16 @@
 package bulk
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
+
+	"tally/internal/testkit/need"
 )
 
 func TestRowsWithTotalsAreNotAddedUp(t *testing.T) {
@@ -13,45 +19,40 @@ func TestRowsWithTotalsAreNotAddedUp(t *testing.T) {
 	const sums = "poll|coffee|45|\npoll|tea|60|"
 	layout := layoutOf(t, false, "poll", "{Choice}=Votes")
 	for _, test := range []struct{ text, skip, want string }{
-		{header + votes, "", sums},
-		{header + "Gesamt,tea,60\nGesamt,coffee,45\n" + votes, "", "pass --skip 'Area=Gesamt'"},
-		{header + "Gesamt,tea,60\nGesamt,coffee,45\n" + votes, "area = Gesamt", sums},
-		{header + votes + ",tea,60\n,coffee,45", "", "pass --skip 'Area='"},
-		{header + votes + ",tea,60\n,coffee,45", "Area=", sums},
-		{header + votes + "l'an,tea,51\nl'an,coffee,38\nl'an,tea,9\nl'an,coffee,7", "", `pass --skip 'Area=l'\''an'`}, // subtotals
-		{header + votes + "Part,tea,51\nPart,coffee,38\nPart,tea,9\nPart,coffee,7\nAll,tea,60\nAll,coffee,45", "", "pass --skip 'Area=All'"},
-		{header + votes + "Part,tea,51\nPart,coffee,38\nPart,tea,9\nPart,coffee,7\nAll,tea,60\nAll,coffee,45", "Area=All", "pass --skip 'Area=Part'"},
-		{header + votes + ",tea,51\n,coffee,38\n,tea,9\n,coffee,7\n,tea,60\n,coffee,45", "", "pass --skip 'Area='"},
-		{header + "a,tea,310\nb,tea,207\nAll,tea,517", "", "pass --skip 'Area=All'"},
-		{header + votes + "a,milk,310\nb,milk,207\nAll,milk,517", "", "pass --skip 'Area=All'"},
-		{header + "a,tea,2000\nb,tea,3000\nc,tea,5000", "", "poll|tea|10000|"},
-		{header + "a,tea,517\nb,tea,0\nc,tea,517", "", "poll|tea|1034|"},
-		{header + "n,tea,6\ns,tea,4\nTotal,tea,11", "", "pass --skip 'Area=Total'"},
-		{header + "n,tea,3\nSubtotal,tea,3", "", "pass --skip 'Area=Subtotal'"},
-		{header + "n,tea,3\nn,tea,4\nn total,tea,7\ns,tea,1\ns total,tea,1", "", "pass --skip 'Area=n total'"},
-		{header + "Esso,tea,6\nShell,tea,9\nTotal,tea,4\nTotal,milk,4\nTotal,milk,5", "", "poll|milk|9|\npoll|tea|19|"},
-		{header + votes + "Source: the office", "Area=Source: the office", sums},
-		{header + votes, "Area=Gesamt", "--skip 'Area=Gesamt' matches no row"},
-		{header + "a,tea,2\nb,tea,2\nc,tea,4", "", "poll|tea|8|"},
-		{header + "a,tea,2\nb,tea,2\nc,tea,4\na,coffee,2\nb,coffee,4\nc,coffee,2", "", "poll|coffee|8|\npoll|tea|8|"},
-		{header + "a,tea,6\nb,tea,6\na,coffee,3\nb,coffee,3", "", "poll|coffee|6|\npoll|tea|12|"},
+		{votes, "", sums},
+		{"Gesamt,tea,60\nGesamt,coffee,45\n" + votes, "", "its 45 is the sum"},
+		{"Gesamt,tea,60\nGesamt,coffee,45\n" + votes, "area = Gesamt", sums},
+		{votes + ",tea,60\n,coffee,45", "Area=", sums},
+		{votes + "Part,tea,51\nAll,tea,60", "Area=All", "its 51 is the sum"},
+		{"Nord,tea,6\nSumme,tea,13\nSüd,tea,7", "", "its 13 is the sum"},
+		{"a,tea,6\nb,tea,6", "", "poll|tea|12|"},
+		{"a,tea,5\nb,tea,-5\nc,tea,0", "", "poll|tea|0|"},
+		{"Esso,tea,6\nShell,tea,9\nTotal,tea,40", "", "poll|tea|55|"},
+		{votes + "Source: the office", "Area=Source: the office", sums},
+		{votes, "Area=l'an", `--skip 'Area=l'\''an' matches no row`},
+		{votes, "Areas=", `"Areas"`},
 	} {
 		options := Options{Layout: layout, AddUp: true}
 		if label, err := ParseLabel(test.skip); err == nil {
 			options.Skip = []Label{label}
 		}
 		var objects []string
-		for line := range strings.Lines(strings.TrimPrefix(test.text, header)) {
+		for line := range strings.Lines(test.text) {
 			cells := append(strings.Split(strings.TrimSpace(line), ","), "", "")
 			objects = append(objects, fmt.Sprintf(`{"Area":%q,"Choice":%q,"Votes":%q}`, cells[0], cells[1], cells[2]))
 		}
-		for _, text := range []string{test.text, "[" + strings.Join(objects, ",") + "]"} {
-			table, err := Parse([]byte(text), now, options)
-			if err == nil && describe(table.rows) != test.want || err != nil && !strings.Contains(err.Error(), test.want) {
-				t.Errorf("%q with %q: got %+v, %v", text, test.skip, table, err)
-			}
-		}
+		wantParsed(t, header+test.text, options, test.want)
+		wantParsed(t, "["+strings.Join(objects, ",")+"]", options, test.want)
 	}
+}
+
+func TestErrorShowsTheTotalAndBothFlags(t *testing.T) {
+	const file = "Artikel;Lager;Stück\nA-1;Nord;6\nA-1;Süd;7\nA-1;Summe;13\n"
+	options := Options{Layout: layoutOf(t, false, "{Artikel}", "n=Stück"), AddUp: true}
+	wantParsed(t, file, options, `line 4: "A-1;Summe;13" may be a total, because its 13 is the sum of its counter's other rows from line 2 to line 3; `+
+		`leave out all totals and subtotals with --skip 'COLUMN=TEXT', or pass --no-totals`)
+	options.NoTotals = true
+	wantParsed(t, file, options, "A-1|n|26|")
 }
 
 func TestTotalIsNoContributor(t *testing.T) {
@@ -59,39 +60,145 @@ func TestTotalIsNoContributor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for last, want := range map[string]string{"Total,120": "pass --skip 'Player=Total'", "Total,20": "<nil>", "Eve,120": "<nil>"} {
-		_, err := Parse([]byte("Game,Player,Points\nq,Ann,50\nq,Bob,70\nq,"+last), now, Options{Layout: layout})
-		if !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("%s: got %v", last, err)
+	const file, rows = "Game,Player,Points\nq,Ann,50\nq,Bob,70\n", "q|score\tAnn|50|\nq|score\tBob|70|\n"
+	sums := Options{Layout: layout, AddUp: true, Keys: Keys{Sums: []string{"score"}}}
+	wantParsed(t, file+"q,合計,120", Options{Layout: layout}, `line 4: "q,合計,120" may be a total`)
+	wantParsed(t, file+"q,Eve,120", Options{Layout: layout, NoTotals: true}, rows+"q|score\tEve|120|")
+	wantParsed(t, file+"q,Eve,120\nq,Total,9", Options{Layout: layout}, rows+"q|score\tEve|120|\nq|score\tTotal|9|")
+	wantParsed(t, file+"q,Team A,120\nq,Cy,9", sums, `line 4: "q,Team A,120" may be a total`)
+	wantParsed(t, file+"q,,120", sums, rows+"q|score|120|")
+}
+
+func TestSkipInJSON(t *testing.T) {
+	options := Options{Layout: layoutOf(t, false, "{Area}", "votes=Votes"), Skip: []Label{{Column: "Area"}, {"sum", "true"}}}
+	wantParsed(t, `[{"Votes":3},{"Area":"North","Votes":3,"sum":false},{"Area":"All","Votes":3,"sum":true}]`, options, "North|votes|3|")
+	wantParsed(t, `{"group":"g","key":"k","value":1}`, Options{Skip: options.Skip[:1]}, "matches no row")
+}
+
+// parseColumn adds up values for one counter.
+func parseColumn(values []int64) error {
+	var text strings.Builder
+	for _, value := range values {
+		fmt.Fprintln(&text, "g,k,", value)
+	}
+	_, err := Parse([]byte(text.String()), now, Options{Header: "group,key,value", AddUp: true})
+	return err
+}
+
+// Every short list of values is refused exactly if the rule says so.
+func TestRuleForTotals(t *testing.T) {
+	isAmbiguous := func(values []int64) bool {
+		for at, value := range values {
+			others := slices.Delete(slices.Clone(values), at, at+1)
+			for first, sum := range others {
+				for _, next := range others[first+1:] {
+					if sum += next; sum == value && value != 0 {
+						return true
+					}
+				}
+			}
+		}
+		return false
+	}
+	var extend func(values []int64)
+	extend = func(values []int64) {
+		for _, value := range []int64{-3, -1, 0, 2, 3, 7} {
+			values := append(values, value)
+			if err := parseColumn(values); (err != nil) != isAmbiguous(values) {
+				t.Fatalf("%v: got %v", values, err)
+			}
+			if len(values) < 5 {
+				extend(values)
+			}
 		}
 	}
+	extend(nil)
 }
 
-// The flag in such a note would leave out all three shelves.
-func TestPartOfASumGetsNoNote(t *testing.T) {
-	options := Options{Layout: layoutOf(t, false, "{SKU}", "left=Pieces"), AddUp: true}
-	if table, err := Parse([]byte("SKU,Shelf,Pieces\nA,n,2\nA,s,2\nA,w,4"), now, options); err != nil || table.Notes != nil {
-		t.Errorf("got %+v, %v", table, err)
+var shownRow = regexp.MustCompile(`(?m)^line \d+: "\w+,(\w+),-?\d+" may be a total`)
+
+// The user of this test skips the totals that an error shows, and tries again.
+func TestFileWithTotalsIsExactOrRefused(t *testing.T) {
+	layout, exact := layoutOf(t, false, "{sku}", "left=pieces"), 0
+	const seeds = 500
+	for seed := range uint64(seeds) {
+		lines, want := reportWithTotals(rand.New(rand.NewPCG(seed, 0)))
+		text, options := "sku,shelf,pieces\n"+strings.Join(lines, "\n"), Options{Layout: layout, AddUp: true}
+		table, err := Parse([]byte(text), now, options)
+		for err != nil {
+			skips := len(options.Skip)
+			for _, shown := range shownRow.FindAllStringSubmatch(err.Error(), -1) {
+				if strings.HasPrefix(shown[1], "sum") {
+					options.Skip = append(options.Skip, Label{"shelf", shown[1]})
+				}
+			}
+			if len(options.Skip) == skips { // the rows are sums by chance
+				break
+			}
+			table, err = Parse([]byte(text), now, options)
+		}
+		if err == nil && describe(table.rows) != want || err != nil && !shownRow.MatchString(err.Error()) {
+			t.Fatalf("seed %d: got %q, %v from\n%s\nwant %s", seed, describe(cmp.Or(table, new(Table)).rows), err, text, want)
+		} else if err == nil {
+			exact++
+		}
+	}
+	if exact < seeds/3 {
+		t.Errorf("only %d of %d files were imported", exact, seeds)
 	}
 }
 
-func TestSkipTakesAMissingFieldForAnEmptyOne(t *testing.T) {
-	options := Options{Layout: layoutOf(t, false, "{Area}", "votes=Votes"), Skip: []Label{{Column: "Area"}}}
-	table, err := Parse([]byte(`[{"Votes":3},{"Area":"North","Votes":3}]`), now, options)
-	if err != nil || describe(table.rows) != "North|votes|3|" {
-		t.Errorf("got %+v, %v", table, err)
+// reportWithTotals returns the rows of up to three items, with their right sums. Each item has sections with
+// several shelves. The totals of sections and items, if there are any, stand anywhere outside other sections.
+func reportWithTotals(random *rand.Rand) (lines []string, want string) {
+	var items [][]string
+	var sums []string
+	scale, offset := []int{5, 1000, 1e9}[random.IntN(3)], random.IntN(2)
+	for item := range 1 + random.IntN(3) {
+		row := func(shelf string, value int) string { return fmt.Sprintf("i%d,%s,%d", item, shelf, value) }
+		var sections [][]string
+		var totals []string
+		total := 0
+		for section := range 1 + random.IntN(3) {
+			var rows []string
+			subtotal := 0
+			for shelf := range 2 + random.IntN(3) {
+				value := random.IntN(scale) - offset*scale/4
+				rows, subtotal = append(rows, row(fmt.Sprintf("s%d_%d", section, shelf), value)), subtotal+value
+			}
+			switch sum := row(fmt.Sprintf("sum%d_%d", item, section), subtotal); random.IntN(3) {
+			case 0:
+				rows = slices.Insert(rows, random.IntN(len(rows)+1), sum)
+			case 1:
+				totals = append(totals, sum)
+			}
+			sections, total = append(sections, rows), total+subtotal
+		}
+		if random.IntN(2) == 0 {
+			totals = append(totals, row("sum"+strconv.Itoa(item), total))
+		}
+		for _, sum := range totals {
+			sections = slices.Insert(sections, random.IntN(len(sections)+1), []string{sum})
+		}
+		items, sums = append(items, slices.Concat(sections...)), append(sums, fmt.Sprintf("i%d|left|%d|", item, total))
 	}
+	for len(items) > 0 { // mixes the items, and keeps the order of each
+		at := random.IntN(len(items))
+		if lines, items[at] = append(lines, items[at][0]), items[at][1:]; len(items[at]) == 0 {
+			items = slices.Delete(items, at, at+1)
+		}
+	}
+	return lines, strings.Join(sums, "\n")
 }
 
-// Among thousands of items, some shelves and some buyers have the sum of the others by chance.
-func TestChanceIsNoTotal(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 0))
-	var text strings.Builder
-	for i := range 3 * 3000 {
-		fmt.Fprintf(&text, "%d,shelf%d,buyer%d,%d\n", i/3, i%3, random.IntN(4000), 1+random.IntN(3))
+func TestSearchForTotalsHasALimit(t *testing.T) {
+	need.Slow(t)
+	for rows, want := range map[int]string{9_999: "<nil>", 10_100: "too many rows for one counter"} {
+		if err := parseColumn(append(slices.Repeat([]int64{2}, rows), 1e9+1)); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%d rows: got %v", rows, err)
+		}
 	}
-	options := Options{Layout: layoutOf(t, false, "{SKU}", "left=Pieces"), AddUp: true}
-	if _, err := Parse([]byte("SKU,Shelf,Buyer,Pieces\n"+text.String()), now, options); err != nil {
-		t.Error(err)
+	if err := parseColumn(slices.Repeat([]int64{1}, 100_000)); err != nil {
+		t.Errorf("a log of events: %v", err)
 	}
 }
