@@ -153,7 +153,7 @@ func TestTextsThatStandForNoValue(t *testing.T) {
 		options Options
 		want    string
 	}{
-		{"Land,North,South\nNA,12,not stocked\nDE, NA ,7\nFR,–,–", Options{Layout: layout, Empty: empty}, "DE|south|7|\nNA|north|12|"},
+		{"Land,North,South\nNA,12,not\u00A0stocked\nDE, NA ,7\nFR,–,–", Options{Layout: layout, Empty: empty}, "DE|south|7|\nNA|north|12|"},
 		{`[{"Land":"DE","North":"NA","South":0}]`, Options{Layout: layout, Empty: empty}, "DE|south|0|"},
 		{"group,key,value\nNA,k,1\ng,k,NA", Options{Empty: empty}, "NA|k|1|"},
 		{"group,key,value\ng,k,1\ng,l,", Options{Empty: []string{""}}, "g|k|1|"},

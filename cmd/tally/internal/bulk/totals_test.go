@@ -66,6 +66,7 @@ func TestTotalIsNoContributor(t *testing.T) {
 	wantParsed(t, file+"q,Eve,120", Options{Layout: layout, NoTotals: true}, rows+"q|score\tEve|120|")
 	wantParsed(t, file+"q,Eve,120\nq,Total,9", Options{Layout: layout}, rows+"q|score\tEve|120|\nq|score\tTotal|9|")
 	wantParsed(t, file+"q,Team A,120\nq,Cy,9", sums, `line 4: "q,Team A,120" may be a total`)
+	wantParsed(t, file+"q,Ann,7\nq,Summe,127", Options{Layout: layout, Keys: Keys{Highest: []string{"score"}}}, `line 5: "q,Summe,127" may be a total`)
 	wantParsed(t, file+"q,,120", sums, rows+"q|score|120|")
 }
 
