@@ -238,6 +238,9 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 			return outcome, counter.CounterInUse
 		}
 	}
+	if o.Whole {
+		o.Counters = m.changeOthers(g, o)
+	}
 	for _, c := range o.Counters {
 		value, old := big.NewInt(c.Value), g.counters[c.Key]
 		exists := old != nil
@@ -296,6 +299,9 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 			applied := new(big.Int).Add(held, new(big.Int).Sub(value, old))
 			outcome.Applied[c.Key] = applied.Int64() * sign(o.Kind)
 		}
+		if shared := g.sharedExpiry(); o.Inherit && !exists && shared != 0 {
+			g.expires[c.Key] = shared
+		}
 		g.counters[c.Key] = value
 		if len(g.counters) > counter.GroupCountersMax {
 			return outcome, counter.TooManyCounters
@@ -313,14 +319,7 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 				}
 			}
 		} else if has := g.expires[c.Key] != 0; !has || !o.Expiry.IfNone {
-			switch o.Expiry.Rule {
-			case counter.ExpireNever:
-				delete(g.expires, c.Key)
-			case counter.ExpireAfter:
-				g.expires[c.Key] = m.timeMs + o.Expiry.Ms
-			case counter.ExpireAt:
-				g.expires[c.Key] = o.Expiry.Ms
-			}
+			m.setExpiry(g, c.Key, o.Expiry)
 		}
 		g.addExpiry(&outcome, c.Key)
 		outcome.Counters = append(outcome.Counters, by(c.Key, value.Int64()))
@@ -337,6 +336,43 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 		delete(groups, o.Group)
 	}
 	return outcome, ""
+}
+
+func (m *model) setExpiry(g modelGroup, key string, e counter.Expiry) {
+	switch e.Rule {
+	case counter.ExpireNever:
+		delete(g.expires, key)
+	case counter.ExpireAfter:
+		g.expires[key] = m.timeMs + e.Ms
+	case counter.ExpireAt:
+		g.expires[key] = e.Ms
+	}
+}
+
+// sharedExpiry returns the expiry that all counters have, or 0.
+func (g modelGroup) sharedExpiry() int64 {
+	if times := slices.Compact(slices.Collect(maps.Values(g.expires))); len(times) == 1 && len(g.expires) == len(g.counters) {
+		return times[0]
+	}
+	return 0
+}
+
+// changeOthers applies a Whole operation to all counters but one, which it returns.
+func (m *model) changeOthers(g modelGroup, o counter.Operation) []counter.Counter {
+	one, all := o.Counters[0], slices.Sorted(maps.Keys(g.counters))
+	if o.Kind == counter.Increase && len(all) > 0 {
+		one.Key = slices.Max(all)
+	}
+	for _, key := range all {
+		switch {
+		case key == one.Key:
+		case o.Kind == counter.Set:
+			g.delete(key)
+		default:
+			m.setExpiry(g, key, o.Expiry)
+		}
+	}
+	return []counter.Counter{one}
 }
 
 func (m *model) outOfBounds(g modelGroup, key string) counter.Code {
@@ -609,6 +645,9 @@ func operations(revision uint64) *rapid.Generator[counter.Operation] {
 		if info.Contributes {
 			o.Contributor, o.ContributionMax = holdIDs.Draw(t, "user"), rapid.SampledFrom([]int64{0, 0, 0, 2}).Draw(t, "contributionMax")
 		}
+		if info.Contributes && !info.TakesKeys { // it only orders a ranking, which the model does not have
+			o.Tiebreak = rapid.Int64Range(0, 2).Draw(t, "tiebreak")
+		}
 		if o.Kind == counter.Set || o.Kind == counter.Contribute {
 			o.Keep = counter.Keep(rapid.IntRange(0, 2).Draw(t, "keep"))
 		}
@@ -641,7 +680,16 @@ func operations(revision uint64) *rapid.Generator[counter.Operation] {
 				o.Expiry.Ms = rapid.Int64Range(1, 100).Draw(t, "ms")
 			}
 		}
+		if (o.Kind == counter.Set || info.HasDelta) && o.Hold == "" {
+			o.Inherit = rapid.Bool().Draw(t, "inherit")
+			canBeWhole := o.Kind != counter.Decrease && o.Keep == 0 && o.Expiry.Rule != counter.KeepExpiry && !o.Expiry.IfNone
+			o.Whole = canBeWhole && rapid.Bool().Draw(t, "whole")
+		}
 		switch {
+		case o.Whole && o.Kind == counter.Increase:
+			o.Counters = []counter.Counter{by(keys.Draw(t, "key"), 0)}
+		case o.Whole:
+			o.Counters = []counter.Counter{by(keys.Draw(t, "key"), values.Draw(t, "value"))}
 		case !info.TakesKeys:
 			for _, key := range rapid.SliceOfNDistinct(keys, 1, 20, rapid.ID[string]).Draw(t, "keys") {
 				o.Counters = append(o.Counters, by(key, values.Draw(t, "value")))
@@ -720,11 +768,14 @@ func TestContestedCountersAgainstTheModel(t *testing.T) {
 	compareWithModel(t, true, "", counter.CounterInUse, counter.HoldConfirmed, counter.InvalidRequest)
 }
 
+// examplesMax is how many fixed seeds a test tries before it decides that the generators never make a case.
+const examplesMax = 5000
+
 // compareWithModel also fails unless each of the codes has occurred. With contested, most mutations
 // consist of contestedOperations.
 func compareWithModel(t *testing.T, contested bool, codes ...counter.Code) {
 	applied, refused := map[counter.Code]int{}, 0
-	rapid.Check(t, func(rt *rapid.T) {
+	compare := func(rt *rapid.T) {
 		n := newNode(t, fsm.Config{})
 		level := rapid.SampledFrom([]fsm.Level{fsm.HighestLevel, fsm.HighestLevel, fsm.HighestLevel, 8, 7, 4}).Draw(rt, "level")
 		n.apply(fsm.Command{Type: fsm.TypeLevel, TimeMs: 1, Level: level})
@@ -784,9 +835,16 @@ func compareWithModel(t *testing.T, contested bool, codes ...counter.Code) {
 			compareReadings(rt, n, &m)
 			compareHolds(rt, n, &m)
 		}
-	})
+	}
+	rapid.Check(t, compare)
+	// Some codes are so rare that a random seed, or the fewer runs of -short, can miss them.
+	more := rapid.Custom(func(rt *rapid.T) bool { compare(rt); return true })
+	isMissing := func(code counter.Code) bool { return applied[code] == 0 }
+	for seed := 0; seed < examplesMax && (refused == 0 || slices.ContainsFunc(codes, isMissing)); seed++ {
+		more.Example(seed)
+	}
 	for _, code := range codes {
-		if applied[code] == 0 {
+		if isMissing(code) {
 			t.Errorf("no mutation ended with %q: the test does not test", code)
 		}
 	}
