@@ -117,6 +117,9 @@ assert expiry() == now + timedelta(days=1, microseconds=-456)
 test.assertRaisesRegex(OutcomeUnknown, "idempotency_key_reused", tally.decrease, "t", "k", idempotency_key="mine")
 test.assertRaisesRegex(Refused, "out_of_bounds", tally.decrease, "t", "k", min=0)
 test.assertRaisesRegex(Refused, "out_of_bounds", tally.increase, "t", "k", max=0)
+assert [tally.set("best", "k", n, keep="highest") for n in (5, 3, 7)] == [5, 5, 7]
+assert tally.increase("best", "k", 9, max=8, clamp=True, existing=True) == 8
+test.assertRaisesRegex(Refused, "^counter_not_found", tally.set, "best", "other", 1, existing=True)
 
 group, ids = "a/b c+%2F&é", [f"{n:04}" for n in range(1200)]
 assert tally.holds(group) == []

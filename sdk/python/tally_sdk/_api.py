@@ -14,7 +14,7 @@ from urllib.parse import quote, urlencode
 
 from ._call import Call
 from ._cluster import Cluster
-from ._encode import TTL, Moment, encode, time_text, ttl_text, with_ttl_as_text
+from ._encode import Moment, encode, time_text, with_ttl_as_text
 from ._errors import JSON, EndpointError, Refused
 from ._node import Node
 from ._trust import Trust
@@ -53,31 +53,18 @@ class API:
         self._checked_token = ""
         self._timeout = timeout
 
-    def change(
-        self,
-        op: str,
-        group: str,
-        key: str,
-        value: int,
-        minimum: int | None,
-        maximum: int | None,
-        ttl: TTL | None,
-        ttl_if_none: TTL | None,
-        idempotency_key: str | None,
-    ) -> Call:
-        """Returns a write of one counter. counter_value reads its response."""
+    def change(self, op: str, group: str, key: str, value: int, idempotency_key: str | None, **options: object) -> Call:
+        """Returns a write of one counter. counter_value reads its response.
+
+        The options have their names in the HTTP API. Those that are None are left out.
+        """
         if not isinstance(key, str):  # JSON would turn None into the key "null"
             raise TypeError(f"a counter's key must be a string, not {key!r}")
         operation: JSON = {"op": op, "group": group, "counters": {key: value}}
-        if minimum is not None:
-            operation["min"] = minimum
-        if maximum is not None:
-            operation["max"] = maximum
-        if ttl is not None:
-            operation["ttl"] = ttl_text(ttl)
-        if ttl_if_none is not None:
-            operation["ttlIfNone"] = ttl_text(ttl_if_none)
-        return self._write([operation], idempotency_key)
+        for name, option in options.items():
+            if option is not None:
+                operation[name] = option
+        return self._write([with_ttl_as_text(operation)], idempotency_key)
 
     def delete(self, group: str, key: str, idempotency_key: str | None) -> Call:
         return self._write([{"op": "delete", "group": group, "keys": [key]}], idempotency_key)

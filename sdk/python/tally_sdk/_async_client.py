@@ -15,7 +15,7 @@ from ._api import (
     was_deleted,
 )
 from ._dispatcher import Dispatcher, named_holds
-from ._encode import TTL, Moment
+from ._encode import TTL, Keep, Moment
 from ._errors import JSON
 from ._sharing import ALONE, POLLS, QUERIES, QUERY_PARTS_MAX, READS, TIMELINES, WRITES
 from ._stop import Stopped
@@ -68,12 +68,26 @@ class AsyncClient:
         *,
         min: int | None = None,
         max: int | None = None,
+        clamp: bool = False,
         ttl: TTL | None = None,
         ttl_if_none: TTL | None = None,
+        existing: bool = False,
         idempotency_key: str | None = None,
     ) -> int:
         """Works as Client.increase does."""
-        call = self._api.change("increase", group, key, value, min, max, ttl, ttl_if_none, idempotency_key)
+        call = self._api.change(
+            "increase",
+            group,
+            key,
+            value,
+            idempotency_key,
+            min=min,
+            max=max,
+            clamp=clamp or None,
+            ttl=ttl,
+            ttlIfNone=ttl_if_none,
+            existing=existing or None,
+        )
         return counter_value(await self._dispatcher.run(call, WRITES), key)
 
     async def decrease(
@@ -84,12 +98,26 @@ class AsyncClient:
         *,
         min: int | None = None,
         max: int | None = None,
+        clamp: bool = False,
         ttl: TTL | None = None,
         ttl_if_none: TTL | None = None,
+        existing: bool = False,
         idempotency_key: str | None = None,
     ) -> int:
         """Works as Client.decrease does."""
-        call = self._api.change("decrease", group, key, value, min, max, ttl, ttl_if_none, idempotency_key)
+        call = self._api.change(
+            "decrease",
+            group,
+            key,
+            value,
+            idempotency_key,
+            min=min,
+            max=max,
+            clamp=clamp or None,
+            ttl=ttl,
+            ttlIfNone=ttl_if_none,
+            existing=existing or None,
+        )
         return counter_value(await self._dispatcher.run(call, WRITES), key)
 
     async def set(
@@ -100,11 +128,23 @@ class AsyncClient:
         *,
         ttl: TTL | None = None,
         ttl_if_none: TTL | None = None,
+        existing: bool = False,
+        keep: Keep | None = None,
         idempotency_key: str | None = None,
-    ) -> None:
+    ) -> int:
         """Works as Client.set does."""
-        call = self._api.change("set", group, key, value, None, None, ttl, ttl_if_none, idempotency_key)
-        await self._dispatcher.run(call, WRITES)
+        call = self._api.change(
+            "set",
+            group,
+            key,
+            value,
+            idempotency_key,
+            ttl=ttl,
+            ttlIfNone=ttl_if_none,
+            existing=existing or None,
+            keep=keep,
+        )
+        return counter_value(await self._dispatcher.run(call, WRITES), key)
 
     async def delete(self, group: str, key: str, *, idempotency_key: str | None = None) -> bool:
         """Works as Client.delete does."""

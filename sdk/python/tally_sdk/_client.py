@@ -18,7 +18,7 @@ from ._api import (
 )
 from ._attempt import Attempt
 from ._call import Call
-from ._encode import TTL, Moment
+from ._encode import TTL, Keep, Moment
 from ._errors import JSON
 from ._node import Node
 from ._stop import Stop, Stopped
@@ -67,17 +67,32 @@ class Client:
         *,
         min: int | None = None,
         max: int | None = None,
+        clamp: bool = False,
         ttl: TTL | None = None,
         ttl_if_none: TTL | None = None,
+        existing: bool = False,
         idempotency_key: str | None = None,
     ) -> int:
         """Adds value to a counter, and returns its new value. A missing counter starts at 0.
 
         If the new value would be below min or above max, it raises Refused with the code out_of_bounds.
+        With clamp, it stops at the bound instead. With existing, it refuses to create the counter.
         ttl sets the counter's expiry, and ttl_if_none does so only if the counter has none. Each is a
         timedelta, a datetime with a time zone, or a string of the HTTP API such as "24h".
         """
-        call = self._api.change("increase", group, key, value, min, max, ttl, ttl_if_none, idempotency_key)
+        call = self._api.change(
+            "increase",
+            group,
+            key,
+            value,
+            idempotency_key,
+            min=min,
+            max=max,
+            clamp=clamp or None,
+            ttl=ttl,
+            ttlIfNone=ttl_if_none,
+            existing=existing or None,
+        )
         return counter_value(self._run(call), key)
 
     def decrease(
@@ -88,15 +103,29 @@ class Client:
         *,
         min: int | None = None,
         max: int | None = None,
+        clamp: bool = False,
         ttl: TTL | None = None,
         ttl_if_none: TTL | None = None,
+        existing: bool = False,
         idempotency_key: str | None = None,
     ) -> int:
         """Subtracts value from a counter, and returns its new value, which can be negative.
 
-        min, max, ttl and ttl_if_none work as in increase.
+        The keyword arguments work as in increase.
         """
-        call = self._api.change("decrease", group, key, value, min, max, ttl, ttl_if_none, idempotency_key)
+        call = self._api.change(
+            "decrease",
+            group,
+            key,
+            value,
+            idempotency_key,
+            min=min,
+            max=max,
+            clamp=clamp or None,
+            ttl=ttl,
+            ttlIfNone=ttl_if_none,
+            existing=existing or None,
+        )
         return counter_value(self._run(call), key)
 
     def set(
@@ -107,10 +136,27 @@ class Client:
         *,
         ttl: TTL | None = None,
         ttl_if_none: TTL | None = None,
+        existing: bool = False,
+        keep: Keep | None = None,
         idempotency_key: str | None = None,
-    ) -> None:
-        """Stores value in a counter. ttl and ttl_if_none work as in increase."""
-        self._run(self._api.change("set", group, key, value, None, None, ttl, ttl_if_none, idempotency_key))
+    ) -> int:
+        """Stores value in a counter, and returns the value that the counter then has.
+
+        With keep="highest" or keep="lowest", it replaces only a worse value. The other keyword
+        arguments work as in increase.
+        """
+        call = self._api.change(
+            "set",
+            group,
+            key,
+            value,
+            idempotency_key,
+            ttl=ttl,
+            ttlIfNone=ttl_if_none,
+            existing=existing or None,
+            keep=keep,
+        )
+        return counter_value(self._run(call), key)
 
     def delete(self, group: str, key: str, *, idempotency_key: str | None = None) -> bool:
         """Deletes a counter, and returns whether it existed."""

@@ -3,12 +3,13 @@
 import json
 from collections.abc import Mapping
 from datetime import datetime, timedelta
-from typing import Any
+from typing import Any, Literal
 
 from ._errors import JSON
 
 TTL = str | timedelta | datetime
 Moment = str | timedelta | datetime  # a time, or how long ago it was
+Keep = Literal["highest", "lowest"]
 TTL_FIELDS = ("ttl", "ttlIfNone")
 MILLISECOND = timedelta(milliseconds=1)
 # isinstance recognizes a dict much faster than a Mapping.

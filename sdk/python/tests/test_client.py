@@ -1,5 +1,6 @@
 """Tests the client against scripted nodes. Time is virtual: it passes only while the client sleeps."""
 
+import inspect
 import math
 import os
 import pickle
@@ -272,6 +273,15 @@ class Arguments(ClientTest):
             {"op": "set", "ttlIfNone": "2030-01-02T00:00:00+08:00"},
         ]
         self.assertEqual(self.sent(), [{"group": "g", "counters": {"k": 1}, **fields} for fields in want])
+
+    def test_every_keyword_argument_is_sent(self) -> None:
+        for method in self.tally.set, self.tally.increase, self.tally.decrease:
+            for name, parameter in inspect.signature(method).parameters.items():
+                if parameter.kind is parameter.KEYWORD_ONLY and name != "idempotency_key":
+                    method("g", "k", 1, **{name: "given"})
+                    first, *others = name.split("_")
+                    field = first + "".join(word.title() for word in others)
+                    self.assertEqual(self.sent()[-1], {"op": method.__name__, "group": "g", "counters": {"k": 1}, field: "given"})
 
     def test_a_batch_takes_any_mapping_and_leaves_it_unchanged(self) -> None:
         operation = {"op": "set", "counters": MappingProxyType({"ttl": 1}), "ttl": timedelta(seconds=2)}
