@@ -213,7 +213,7 @@ func TestRepeatedKeyIsNeverSaidToHaveDoneNothing(t *testing.T) {
 func TestExpiredKeyIsNotToBeRepeated(t *testing.T) {
 	expired := refuse(counter.IdempotencyKeyExpired, map[string]any{"revision": 9})
 	_, err := like(dial(t, nil, serve(t, reset, expired)))
-	if !errors.Is(err, counter.OutcomeUnknown) || strings.Contains(err.Error(), "repeat it under") {
+	if !errors.Is(err, counter.OutcomeUnknown) || !strings.Contains(err.Error(), "read before you make it again") {
 		t.Errorf("a key of the client's: %v", err)
 	}
 	_, err = like(dial(t, nil, serve(t, reset, expired)), client.IdempotencyKey("order 66"))

@@ -4,9 +4,11 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"tally/client"
 	"tally/counter"
+	"tally/internal/encoding/opjson"
 )
 
 // TestKindsHaveMethods checks that each kind of operation has a method.
@@ -24,6 +26,24 @@ func TestKindsHaveMethods(t *testing.T) {
 		}
 		if _, found := reflect.TypeFor[*client.Client]().MethodByName(name); !found {
 			t.Errorf("Client has no method %s", name)
+		}
+	}
+}
+
+func TestOptionsHaveCallOptions(t *testing.T) {
+	options := map[string]client.CallOption{
+		"ttl": client.TTL(time.Hour), "ttlIfNone": client.TTLIfNone(time.Hour), "existing": client.Existing(),
+		"min": client.Min(0), "max": client.Max(0), "clamp": client.Clamp(),
+		"hold": client.Hold("h"), "exclusive": client.Exclusive("b"), "keep": client.KeepHighest(),
+	}
+	for _, name := range counter.Kind(0).Options() {
+		if options[name] == nil {
+			t.Errorf("no CallOption is known for %q; write one in option.go, and list it in this test", name)
+			continue
+		}
+		o := client.OpIncrease("g", map[string]int64{"a": 1}, options[name])
+		if sent := string(opjson.AppendOperation(nil, &o)); !strings.Contains(sent, `"`+name+`":`) {
+			t.Errorf("the CallOption for %q sends %s", name, sent)
 		}
 	}
 }

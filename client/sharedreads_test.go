@@ -16,6 +16,7 @@ import (
 	"tally/counter"
 	"tally/internal/access/identity"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -94,9 +95,7 @@ func TestSharedReadsEqualSingleReads(t *testing.T) {
 		c.Identity, c.JWTSecretFile, c.UserRulesFile = server.IdentityJWT, filepath.Join(dir, "secret"), filepath.Join(dir, "rules")
 		c.UserReadsMax = 0 // single reads would reach the rate limit
 	}}
-	seed := rand.Uint64()
-	t.Log("seed", seed)
-	random := rand.New(rand.NewPCG(seed, 0))
+	random := rand.New(rand.NewPCG(need.Seeds(t, 1)[0], 0))
 	clustertest.Run(t, options, func(t *testing.T, c *clustertest.Cluster) {
 		dial := func(token string, options ...client.Option) (*client.Client, *tap) {
 			return dialTapped(t, c, c.WaitLeader(), append(options, client.WithToken(token), client.WithoutDiscovery())...)

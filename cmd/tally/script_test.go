@@ -46,7 +46,8 @@ func TestMain(m *testing.M) {
 //	[hangup]             whether SIGHUP ends a process; it does not under nohup
 //	[missing:PROGRAM]    fails the script if a program is missing
 //
-// $HTTP1 to $HTTP3 and $PEER1 to $PEER3 are free addresses for "tally serve".
+// $HTTP1 to $HTTP3 and $PEER1 to $PEER3 are free addresses for "tally serve". With -update, a failing
+// "cmp stdout FILE" rewrites FILE in the script.
 func TestScripts(t *testing.T) {
 	need.Slow(t)
 	documents, err := filepath.Abs("../../docs")
@@ -81,6 +82,7 @@ func TestScripts(t *testing.T) {
 			return false, fmt.Errorf("there is no condition %s", name)
 		},
 		RequireUniqueNames: true,
+		UpdateScripts:      *manual.Update,
 	})
 }
 

@@ -18,7 +18,7 @@ import (
 //
 // A :value has the group and the counters for each part of the request: operands or new values when
 // it is invoked, and the values of the reply when it is ok. An invoked read has nil instead of
-// counters. A delete has the keys, or nil for all.
+// counters. A delete, or a require with bounds, has the keys, or nil for all.
 //
 // Other fields say more about a request. :if-revision belongs to a conditional set, :parts lists
 // the kinds of operations in a batch, and :keys lists the keys that a read asks for. :user and :key
@@ -98,7 +98,7 @@ func ednParts(parts []Part) string {
 		switch {
 		case p.Kind.IsRead() || p.All:
 			content = "nil"
-		case p.Kind == Delete || p.Kind == Withdraw:
+		case p.Kind == Delete || p.Kind == Withdraw || p.Kind == Require && p.Keys != nil:
 			content = ednKeys(p.Keys)
 		}
 		texts[i] = "[" + ednString(p.Group) + " " + content + "]"
@@ -117,7 +117,7 @@ func ednDetails(op *Op) string {
 		}
 		b.WriteString(" :parts [" + strings.Join(kinds, " ") + "]")
 	}
-	if first.IfRevision != nil {
+	if first.IfRevision != nil && first.Kind != Require {
 		b.WriteString(" :if-revision " + strconv.FormatUint(*first.IfRevision, 10))
 	}
 	if op.Kind.IsRead() && len(first.Keys) > 0 {
@@ -159,6 +159,15 @@ func ednOptions(p *Part) string {
 	}
 	if p.Hold != "" {
 		fields = append(fields, ":hold "+ednString(p.Hold))
+	}
+	if p.ID != "" {
+		fields = append(fields, ":id "+ednString(p.ID))
+	}
+	if p.Keep != "" {
+		fields = append(fields, ":keep "+ednString(p.Keep))
+	}
+	if p.Kind == Require && p.IfRevision != nil {
+		fields = append(fields, ":if-revision "+strconv.FormatUint(*p.IfRevision, 10))
 	}
 	if p.Existing {
 		fields = append(fields, ":existing true")

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -187,6 +188,38 @@ func TestWriteEDNTellsConditionsAndKinds(t *testing.T) {
 		var out bytes.Buffer
 		if err := history.WriteEDN(&out, bytes.NewReader(line)); err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("exported %s (%v), want %s in it", out.String(), err, want)
+		}
+	}
+}
+
+func TestNoFieldOfAPartIsForgotten(t *testing.T) {
+	edn := func(p history.Part) string {
+		line, err := json.Marshal(history.Entry{Type: history.TypeInvoke, ID: 1, Op: &history.Op{Kind: history.Batch, Parts: []history.Part{{Kind: history.Set}, p}}})
+		var out bytes.Buffer
+		if err != nil || history.WriteEDN(&out, bytes.NewReader(line)) != nil {
+			t.Fatalf("cannot export %s", line)
+		}
+		return out.String()
+	}
+	plain := history.Part{Kind: history.Require}
+	for field := range reflect.TypeFor[history.Part]().Fields() {
+		changed := plain
+		switch value := reflect.ValueOf(&changed).Elem().FieldByIndex(field.Index); value.Kind() {
+		case reflect.Slice:
+			value.Set(reflect.MakeSlice(field.Type, 1, 1))
+		case reflect.Pointer:
+			value.Set(reflect.New(field.Type.Elem()))
+		case reflect.Bool:
+			value.SetBool(true)
+		case reflect.String:
+			value.SetString("x")
+		default:
+			value.Set(reflect.ValueOf(1).Convert(field.Type))
+		}
+		for place, ignores := range map[string]bool{"Equal": changed.Equal(plain), "String": changed.String() == plain.String(), "WriteEDN": edn(changed) == edn(plain)} {
+			if ignores {
+				t.Errorf("%s ignores Part.%s", place, field.Name)
+			}
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // Update makes tests write their results into the manual, instead of comparing them with it.
-var Update = flag.Bool("update", false, "write generated lists and the responses to examples into the manual")
+var Update = flag.Bool("update", false, "rewrite generated lists, and the recorded output of examples and scripts")
 
 // lineCharactersMax is the width of the manual's pages.
 const lineCharactersMax = 100
