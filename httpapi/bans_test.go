@@ -384,12 +384,14 @@ func TestErasingAUserLeavesTheBanUntilItEnds(t *testing.T) {
 }
 
 func TestBansTravelWithABackup(t *testing.T) {
-	onForum(t, 1, nil, func(_ *testing.T, s site) {
+	onForum(t, 1, nil, func(t *testing.T, s site) {
 		s.ban("ann")
 		backup := s.node.Do("GET", "/v1/backup", "").Body
 		s.ban("bob")
 		s.node.Wipe()
-		s.node.RestoreCopy(backup)
+		if err := s.node.TryRestore(backup, server.Purpose{Copy: true}); err != nil {
+			t.Fatal(err)
+		}
 		s.node.Start()
 		s = s.on(s.cluster.WaitLeader())
 		s.clap("ann").problem(counter.Banned)
