@@ -54,8 +54,8 @@ func (d *draft) contributeTo(given history.Counter) (code string) {
 			return code
 		}
 		if moved {
-			d.events = append(d.events, c.event(d.part.Group, difference.Sign() > 0, valueOf(d.counters, given.Key), applied))
 			c.amount, c.revision = c.amount+applied, d.now.revision
+			d.events = append(d.events, c.event(d.part.Group, difference.Sign() > 0, valueOf(d.counters, given.Key), applied))
 			d.outcome.Changed = d.part.Keep != ""
 		}
 	}

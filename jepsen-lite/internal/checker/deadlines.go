@@ -74,7 +74,7 @@ func (s groups) expireCounters(name string, now stamp) (events []history.Event) 
 	}
 	g = g.clone()
 	for _, key := range g.dropExpired(now.timeMs) {
-		events = append(events, history.Event{Type: string(history.Delete), Group: name, Key: key, Expired: true})
+		events = append(events, history.Event{Type: string(history.Delete), Group: name, Key: key, Previous: new(valueOf(s[name].counters, key)), Expired: true})
 	}
 	now.lapsed.noteLapsed(name, s[name], g, now)
 	g.modRevision = now.revision

@@ -173,9 +173,10 @@ func (d *draft) delete() (code string) {
 	}
 	endsHolds := slices.ContainsFunc(keys, d.isHeld)
 	for _, key := range keys {
+		previous := valueOf(d.counters, key)
 		if d.drop(key) {
 			d.outcome.Deleted = append(d.outcome.Deleted, key)
-			d.events = append(d.events, history.Event{Type: string(history.Delete), Group: d.part.Group, Key: key})
+			d.events = append(d.events, history.Event{Type: string(history.Delete), Group: d.part.Group, Key: key, Previous: &previous})
 			d.changed = true
 		}
 	}
@@ -197,7 +198,7 @@ func (d *draft) whole() (code string) {
 			code = d.counter(history.Counter{Key: c.Key})
 		} else if c.Key != given.Key {
 			d.drop(c.Key)
-			d.events = append(d.events, history.Event{Type: string(history.Delete), Group: d.part.Group, Key: c.Key})
+			d.events = append(d.events, history.Event{Type: string(history.Delete), Group: d.part.Group, Key: c.Key, Previous: &c.Value})
 		}
 	}
 	if d.part.Kind == history.Set || len(all) == 0 {
@@ -226,7 +227,8 @@ func (g *group) write(key string, value int64, now stamp) {
 // counter sets, increases or decreases a counter.
 func (d *draft) counter(given history.Counter) (code string) {
 	_, existed := find(d.counters, given.Key)
-	if old := valueOf(d.counters, given.Key); existed && d.keeps(old, given.Value) {
+	old := valueOf(d.counters, given.Key)
+	if existed && d.keeps(old, given.Value) {
 		if up, down := d.held(given.Key, ""); d.now.level >= 9 && up.Cmp(down) != 0 {
 			return counterInUse
 		}
@@ -253,6 +255,9 @@ func (d *draft) counter(given history.Counter) (code string) {
 	}
 	d.addResult(given.Key, value, applied)
 	d.addEvent(given.Key, value, applied)
+	if d.part.Kind == history.Set {
+		d.events[len(d.events)-1].Previous = &old
+	}
 	return ""
 }
 

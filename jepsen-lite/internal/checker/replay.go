@@ -273,6 +273,9 @@ func replayedAnswer(e *entry) journal.Line {
 func (r *replay) publish(e *entry, events []history.Event) {
 	for _, event := range events {
 		event.Revision, event.TimeMs = e.index, e.timeMs
+		if r.level < 10 {
+			event.Previous, event.Contribution = nil, nil
+		}
 		if list, watched := r.events[event.Group]; watched && !isOnceEvent(event) {
 			r.events[event.Group] = append(list, event)
 		}

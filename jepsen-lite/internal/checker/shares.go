@@ -58,18 +58,20 @@ func (g *group) undo(s share, name string, now stamp) []history.Event {
 	value := nearestInt64(new(big.Int).Sub(big.NewInt(old), big.NewInt(s.amount)))
 	g.write(s.key, value, now)
 	g.modRevision = now.revision
-	return []history.Event{s.event(name, s.amount < 0, value, value-old)}
+	up := s.amount < 0
+	s.amount = 0
+	return []history.Event{s.event(name, up, value, value-old)}
 }
 
 // event returns the event of a share that tried to move its counter up or down, and moved it by
-// step.
+// step. s has the amount after that.
 func (s share) event(group string, up bool, value, step int64) history.Event {
 	e := history.Event{Type: string(history.Increase), Group: group, Key: s.key, Value: &value, Delta: &step, Hold: s.id}
 	if !up {
 		e.Type, step = string(history.Decrease), -step
 	}
 	if s.contribution {
-		e.Hold, e.Contributor = "", s.id
+		e.Hold, e.Contributor, e.Contribution = "", s.id, &s.amount
 	}
 	return e
 }

@@ -263,6 +263,7 @@ func (c *watchCheck) missing(events []history.Event) int {
 func sameEvent(a, b *history.Event) bool {
 	return a.Revision == b.Revision && a.Type == b.Type && a.Group == b.Group && a.Key == b.Key && a.ID == b.ID &&
 		history.SameNumber(a.Value, b.Value) && history.SameNumber(a.Delta, b.Delta) && a.Hold == b.Hold && a.Expired == b.Expired &&
+		history.SameNumber(a.Previous, b.Previous) && history.SameNumber(a.Contribution, b.Contribution) &&
 		a.Contributor == b.Contributor && a.User == b.User && a.TimeMs == b.TimeMs
 }
 
@@ -275,5 +276,6 @@ func eventText(e *history.Event) string {
 	}
 	return "{revision " + strconv.FormatUint(e.Revision, 10) + " " + e.Type + " " + e.Group + " " + e.Key +
 		" value " + number(e.Value) + " delta " + number(e.Delta) + " hold " + strconv.Quote(e.Hold) +
+		" previous " + number(e.Previous) + " contribution " + number(e.Contribution) +
 		" contributor " + strconv.Quote(e.Contributor) + " expired " + strconv.FormatBool(e.Expired) + " time " + strconv.FormatInt(e.TimeMs, 10) + "}"
 }

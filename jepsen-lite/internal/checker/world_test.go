@@ -92,6 +92,12 @@ func (w *world) Publish(_ uint64, events []counter.Event) {
 		if e.Kind.Info().HasDelta {
 			event.Delta = &e.Delta
 		}
+		if e.HasPrevious {
+			event.Previous = &e.Previous
+		}
+		if e.HasContribution {
+			event.Contribution = &e.Contribution
+		}
 		w.told = append(w.told, event)
 	}
 }
