@@ -6,6 +6,7 @@ const STILL_MS = 600
 /**
  * Asks whether to make a change. The button that agrees begins to work only when the dialog has
  * been complete and untouched for a moment, so the taps that opened the dialog cannot reach it.
+ * Likewise, the taps that follow the answer cannot reach the page behind the dialog.
  *
  * @param {object} question
  * @param {string} question.verb the label of the button that agrees
@@ -45,11 +46,35 @@ export function ask({ verb, action, consequences }, signal) {
       resolve(agreed)
     }
     // A user can allow more time for a double click. Its second click then still has the detail 2.
-    agree.onclick = ({ detail }) => detail < 2 && agree.ariaDisabled === 'false' && answer(true)
-    cancel.onclick = ({ detail }) => detail < 2 && refuse()
+    const press = (agreed, { detail }) => {
+      if (detail > 1) return
+      if (detail === 1) shield(dialog.getBoundingClientRect()) // the keyboard has the detail 0
+      answer(agreed)
+    }
+    agree.onclick = (event) => agree.ariaDisabled === 'false' && press(true, event)
+    cancel.onclick = (event) => press(false, event)
     dialog.onclose = refuse
     signal.addEventListener('abort', refuse)
     document.body.append(dialog)
     dialog.showModal()
   })
+}
+
+/**
+ * Absorbs the taps on an area of the window, until the area has been untouched for a moment.
+ *
+ * @param {DOMRect} area
+ */
+function shield({ left, top, width, height }) {
+  const cover = element('div', { className: 'shield' })
+  Object.assign(cover.style, { left: `${left}px`, top: `${top}px`, width: `${width}px`, height: `${height}px` })
+  let timer
+  const awaitStillness = () => {
+    clearTimeout(timer)
+    timer = setTimeout(() => cover.remove(), STILL_MS)
+  }
+  cover.onpointerdown = awaitStillness
+  cover.onmousedown = (event) => event.preventDefault() // it would take the focus away
+  awaitStillness()
+  document.body.append(cover)
 }

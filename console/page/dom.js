@@ -24,9 +24,14 @@ export function write(place, text) {
   if (place.textContent !== text) place.textContent = text
 }
 
-/** If the element with the focus is gone, gives the focus to the title of what is open. */
-export function recoverFocus() {
-  if (document.activeElement === document.body) ($('.opened:not([hidden]) h2') ?? $('h1 a')).focus({ preventScroll: true })
+/**
+ * If the element with the focus is gone or hidden, gives the focus to another one.
+ *
+ * @param {HTMLElement} [heir] by default, the title of what is open
+ */
+export function recoverFocus(heir = $('.opened:not([hidden]) h2') ?? $('h1 a')) {
+  const focused = document.activeElement
+  if (focused === document.body || focused.getClientRects().length === 0) heir.focus({ preventScroll: true })
 }
 
 /**

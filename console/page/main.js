@@ -1,6 +1,6 @@
 import { Changes } from './changes.js'
 import { ClusterView } from './cluster.js'
-import { $, element, plural, repeat, showName, write } from './dom.js'
+import { $, element, plural, recoverFocus, repeat, showName, write } from './dom.js'
 import { showFindings, showLimits, showOutage } from './findings.js'
 import { GroupView } from './group.js'
 import { listGroups } from './groups.js'
@@ -80,6 +80,7 @@ function begin(token) {
  */
 function start(access, signal) {
   const { get } = access
+  const hasSignedIn = !$('#entrance').hidden
   $('#entrance').hidden = true
   $('#dashboard').hidden = false
   listGroups(get, signal)
@@ -103,8 +104,13 @@ function start(access, signal) {
     else new GroupView(access, name, view.signal)
     $('.opened:not([hidden]) h2').focus()
   }
-  addEventListener('hashchange', open, { signal })
+  addEventListener('hashchange', () => {
+    const closedLink = $('.links a[aria-current=true]')
+    open()
+    recoverFocus(closedLink ?? $('#groups-title'))
+  }, { signal })
   open()
+  if (hasSignedIn) recoverFocus($('#groups-title'))
 }
 
 function decode(name) {

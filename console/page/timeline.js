@@ -37,13 +37,13 @@ export class TimelineView {
     this.#group = group
     this.#signal = signal
     signal.addEventListener('abort', () => this.#clear())
-    const { period, key, before } = this.#filter
+    const { period, key, types, before } = this.#filter
     key.length = 1
-    before.value = ''
+    types.value = before.value = ''
     $('#timeline').hidden = false
     const on = (target, type, listener) => target.addEventListener(type, listener, { signal })
     for (const select of [period, key]) on(select, 'change', () => this.refresh())
-    on(before, 'change', () => this.#list(0))
+    for (const field of [types, before]) on(field, 'change', () => this.#list(0))
     on($('#timeline form'), 'submit', (event) => {
       event.preventDefault()
       this.refresh()
@@ -94,9 +94,13 @@ export class TimelineView {
    * @returns {Promise<Timeline & {isCut: boolean}>}
    */
   async #read(until, signal) {
-    const { period, key } = this.#filter
+    const { period, key, types } = this.#filter
     const { seconds, step } = PERIODS[period.value]
-    const query = { until, step, keys: key.value ? [key.value] : undefined, changes: CHANGES_LISTED[this.#moreClicks], signal }
+    const query = {
+      until, step, signal, changes: CHANGES_LISTED[this.#moreClicks],
+      keys: key.value ? [key.value] : undefined,
+      types: types.value ? types.value.split(',') : undefined,
+    }
     let since = until ? new Date(until - 1000 * seconds) : `${seconds}s`
     for (let attempt = 1; ; attempt++) {
       try {
@@ -167,45 +171,49 @@ export class TimelineView {
 
     const sum = (field) => format(points.reduce((total, point) => total + BigInt(point[field]), 0n))
     const top = points.find(({ high }) => high === peak)
-    if (!top) return
-    const middle = new Date((+top.time + Math.min(+top.time + stepMs, +until)) / 2)
+    // A point does not say when in its step the peak was. The end is rounded up, because times are shown in seconds.
+    const stepOf = ({ time }) => `between ${formatTime(time)} and ${formatTime(new Date(Math.min(+time + stepMs, +until) + 999))}`
     figure.append(element('p', { className: 'quiet' },
-      element('span', {}, `Peak ${start === null ? 'at least ' : ''}`, element('b', {}, format(peak)), ` around ${formatTime(middle, 'short')}`),
+      element('span', {}, ...(top ? [`Peak ${start === null ? 'at least ' : ''}`, element('b', {}, format(peak)), ` ${stepOf(top)}`] : ['Peak unknown'])),
       element('span', {}, `${sum('added')} added · ${sum('removed')} removed`)))
   }
 
   /** @param {Timeline} timeline */
-  #showChanges({ changes, changeCount, since, until }) {
+  #showChanges({ changes, changeCount, namesHidden, since, until }) {
     const period = `from ${formatTime(since)} to ${formatTime(until)}`
     const areAll = changes.length === changeCount
+    const [one, many] = this.#filter.types.value ? ['set or delete', 'sets or deletes'] : ['change', 'changes']
+    const count = `${format(changeCount)} ${changeCount === 1 ? one : many}`
     $('#past-changes').hidden = false
     $('#timeline table').hidden = changes.length === 0
     $('#timeline tbody').replaceChildren(...changes.map(row))
     $('#more').hidden = areAll || this.#moreClicks === CHANGES_LISTED.length - 1
     write($('#listed'), [
-      changeCount === 0 ? `No changes ${period}.` : `${areAll ? '' : `The newest ${format(changes.length)} of `}${plural(changeCount, 'change')} ${period}.`,
-      changes.some(({ user }) => !user) ? 'Expiries and anonymous callers have no name.' : '',
+      changeCount === 0 ? `No ${many} ${period}.` : `${areAll ? '' : `The newest ${format(changes.length)} of `}${count} ${period}.`,
+      namesHidden ? 'Names are hidden, because your token lacks the permission "contributors".'
+        : changes.some(({ user }) => !user) ? 'Expiries and anonymous callers have no name.' : '',
     ].join(' ').trim())
   }
 }
 
 /** @param {Timeline['changes'][number]} change */
-function row({ time, type, key, value, delta, user, contributor, hold, expired, revision }) {
+function row({ time, type, key, value, previous, delta, user, contributor, hold, expired, revision }) {
   const amount = type === 'decrease' ? -delta : delta
   const what = { set: 'set', delete: expired ? 'expired' : 'deleted' }[type] ?? (amount < 0 ? `−${format(-amount)}` : `+${format(delta < 0 ? -delta : delta)}`)
   const cause = hold ? `hold ${showName(hold)}` : contributor ? `contribution of ${showName(contributor)}` : ''
+  const after = value === undefined ? '–' : format(value)
   return element('tr', {},
     element('td', { title: `Revision ${revision}` }, element('time', { dateTime: time.toISOString() }, formatTime(time))),
     element('td', {}, user ? element('b', {}, showName(user)) : '–'),
     element('td', {}, showName(key), element('small', {}, cause)),
     element('td', { className: 'number' }, what),
-    element('td', { className: 'number' }, value === undefined ? '–' : format(value)))
+    element('td', { className: 'number' }, previous === undefined ? after : `${format(previous)} → ${after}`))
 }
 
-/** @type {(time: Date, timeStyle?: 'medium' | 'short') => string} with its day, unless that is today */
-function formatTime(time, timeStyle = 'medium') {
+/** @type {(time: Date) => string} with its day, unless that is today */
+function formatTime(time) {
   const day = time.toDateString() === new Date().toDateString() ? '' : `${time.toLocaleDateString('en-GB', { day: 'numeric', month: 'short' })} `
-  return day + time.toLocaleTimeString('en-GB', { timeStyle })
+  return day + time.toLocaleTimeString('en-GB', { timeStyle: 'medium' })
 }
 
 /** @type {(ms: number) => string} the next whole second, as an input of the type datetime-local takes it */

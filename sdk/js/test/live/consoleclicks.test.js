@@ -121,6 +121,37 @@ describe('clicks in the console', skipFor(missingForBrowser()), () => {
     })
   }
 
+  for (const [name, device] of Object.entries(DEVICES)) {
+    test(`the taps of a ${name} after the answer do not reach the page behind the dialog`, async (t) => {
+      const [group, counters] = [`behind-${name}`, Object.fromEntries([...'abcdefghij'].map((key) => [key, 0]))]
+      await tally.setGroupCounters({ groupID: group, counters })
+      const page = await open(t, group, device)
+      const tap = (/** @type {[number, number]} */ [x, y]) => ('hasTouch' in device ? page.touchscreen.tap(x, y) : page.mouse.click(x, y))
+      await page.getByRole('button', { name: 'Increase a' }).click()
+      await page.locator('dialog .main[aria-disabled=false]').waitFor()
+      const place = await middleOf(page.locator('dialog .main'))
+      // In the worst case, a button that deletes is behind the one that confirms.
+      await page.getByRole('button', { name: 'Delete e' }).evaluate((button, [x, y]) => {
+        Object.assign(button.style, { position: 'fixed', left: `${x - 20}px`, top: `${y - 10}px` })
+      }, place)
+      await stopTime(page)
+      for (let i = 0; i < 4; i++) {
+        await tap(place)
+        assert.equal(await page.getByRole('dialog').count(), 0)
+        await page.clock.runFor(DOUBLE_CLICK_MS)
+      }
+      assert.equal(await focused(page), 'Increase a')
+
+      // After a pause, the page works again.
+      await page.clock.runFor(DOUBLE_CLICK_MS)
+      await tap(place)
+      await page.clock.resume()
+      assert.match(await answer(page, 'cancel'), /^Delete the counter e/)
+      await noneIsPending(page)
+      assert.deepEqual(await tally.get(group), { ...counters, a: 1 })
+    })
+  }
+
   test('neither a burst of clicks, a slow double click nor a held key confirms', async (t) => {
     await tally.set('burst', 'likes', 0)
     const page = await open(t, 'burst')

@@ -56,6 +56,20 @@ describe('the timeline in the console', skipFor(missingForBrowser()), () => {
   /** @type {(page: Page) => Promise<string[]>} without their times */
   const rows = (page) => page.locator('#timeline tbody tr').evaluateAll((rows) => rows.map((row) => [...row.children].slice(1).map((cell) => /** @type {HTMLElement} */ (cell).innerText.replace('\n', ', ')).join(' | ')))
 
+  /** @type {(page: Page) => Promise<string[]>} those that are spread over several lines */
+  const brokenNumbers = (page) => page.locator('#group').evaluate((group) => {
+    const broken = []
+    for (const texts = document.createTreeWalker(group, NodeFilter.SHOW_TEXT); texts.nextNode();) {
+      for (const { 0: number, index } of texts.currentNode.textContent?.matchAll(/[-+−]?\d[\d,]*/g) ?? []) {
+        const range = new Range()
+        range.setStart(texts.currentNode, index)
+        range.setEnd(texts.currentNode, index + number.length)
+        if (new Set([...range.getClientRects()].map(({ top }) => top)).size > 1) broken.push(number)
+      }
+    }
+    return broken
+  })
+
   test('shows the peaks of a young cluster, and who has made each change', async (t) => {
     const [shop, other] = [service(t, 'shop'), service(t, '<i>bob</i>')]
     await shop.increase('room', 'viewers', { value: 41 })
@@ -70,15 +84,16 @@ describe('the timeline in the console', skipFor(missingForBrowser()), () => {
     assert.deepEqual(await rows(page), [
       'shop | gifts, contribution of cy | +5 | 5',
       'shop | seats, hold order | −2 | -2',
-      '<i>bob</i> | bytes | deleted | –',
-      'shop | bytes | set | 9,223,372,036,854,775,807',
+      '<i>bob</i> | bytes | deleted | 9,223,372,036,854,775,807 → –',
+      'shop | bytes | set | 0 → 9,223,372,036,854,775,807',
       '<i>bob</i> | viewers | −3 | 38',
       'shop | viewers | +41 | 41',
     ])
-    assert.match(await page.locator('#peaks figure', { hasText: 'viewers' }).innerText(), /38 value.*Peak 41 around .*41 added · 3 removed/s)
-    assert.match(await page.locator('#peaks figure', { hasText: 'bytes' }).innerText(), /Peak at least 9,223,372,036,854,775,807/)
+    assert.match(await page.locator('#peaks figure', { hasText: 'viewers' }).innerText(), /38 value.*Peak 41 between .*\d:\d\d:\d\d and .*\d:\d\d:\d\d.*41 added · 3 removed/s)
+    assert.match(await page.locator('#peaks figure', { hasText: 'bytes' }).innerText(), /Peak 9,223,372,036,854,775,807/)
     await page.setViewportSize({ width: 360, height: 700 })
     await page.waitForFunction('document.documentElement.scrollWidth === 360')
+    assert.deepEqual(await brokenNumbers(page), [])
 
     await page.getByLabel('Counters of the timeline').selectOption('viewers')
     await page.getByText(/^2 changes from/).waitFor()
@@ -91,6 +106,64 @@ describe('the timeline in the console', skipFor(missingForBrowser()), () => {
     await page.getByText('The group had no counters.').waitFor()
     await page.getByText(/^No changes from/).waitFor()
     assert.deepEqual(await page.getByLabel('Counters of the timeline').locator('option').allTextContents(), ['All counters'])
+  })
+
+  test('finds one set and one delete among 3,000 changes, with the values that they replaced', async (t) => {
+    const [culprit, crowd] = [service(t, 'cleanup-job'), service(t, 'web')]
+    await crowd.batch([{ op: 'increase', group: 'shop', key: 'stock', value: 1000 }, { op: 'increase', group: 'shop', key: 'likes', value: 12_099 }])
+    await culprit.set('shop', 'stock', 3)
+    await culprit.delete('shop', 'likes')
+    for (let i = 0; i < 3; i++) await crowd.batch(Array.from({ length: 1000 }, () => ({ op: 'increase', group: 'shop', key: 'views', value: 1_234_567_890_123 })))
+    const page = await open(t, 'shop')
+    await page.getByText(/^The newest 10 of 3,004 changes/).waitFor()
+    await page.setViewportSize({ width: 320, height: 700 })
+    await page.waitForFunction('document.documentElement.scrollWidth === 320')
+    assert.deepEqual(await brokenNumbers(page), [])
+
+    await page.getByLabel('Types of changes').selectOption('Sets and deletes')
+    await page.getByText(/^2 sets or deletes from/).waitFor()
+    assert.deepEqual(await rows(page), ['cleanup-job | likes | deleted | 12,099 → –', 'cleanup-job | stock | set | 1,000 → 3'])
+    assert.match(await page.locator('#peaks figure', { hasText: 'likes' }).innerText(), /Peak 12,099 between/)
+  })
+
+  test('shows no unknown peak as a number', async (t) => {
+    await service(t, 'shop').setGroupCounters({ groupID: 'older', counters: { deleted: 0, lowered: 3 } })
+    // This is the response for sets and deletes from below cluster level 10.
+    const page = await open(t, 'older', async (route) => {
+      const json = await (await route.fetch()).json()
+      for (const counter of Object.values(json.counters)) Object.assign(counter, { start: null, points: counter.points.slice(-1) })
+      json.counters.deleted.peak = null
+      for (const change of json.changes) delete change.previous
+      return route.fulfill({ json })
+    })
+    await page.getByText(/^2 changes from/).waitFor()
+    assert.match(await page.locator('#peaks figure', { hasText: 'deleted' }).innerText(), /Peak unknown/)
+    assert.match(await page.locator('#peaks figure', { hasText: 'lowered' }).innerText(), /Peak at least 3 between/)
+    assert.deepEqual((await rows(page)).sort(), ['shop | deleted | set | 0', 'shop | lowered | set | 3'])
+  })
+
+  test('says that names are hidden from a token without the permission', async (t) => {
+    await service(t, 'shop').increase('hidden', 'likes')
+    const page = await newPage(t, browser)
+    await page.goto(`${cluster.nodes.n1}/console/#hidden`)
+    await signIn(page, token({ role: 'service', may: ['read', 'watch'] }, secret))
+    await page.getByText(/^1 change from/).waitFor()
+    assert.match(await page.locator('#listed').innerText(), /\. Names are hidden, because your token lacks the permission "contributors"\.$/)
+    assert.deepEqual(await rows(page), ['– | likes | +1 | 1'])
+  })
+
+  test('keeps the focus after signing in, and after closing a group', async (t) => {
+    await service(t, 'shop').increase('a-listed', 'likes')
+    const page = await open(t, '')
+    await page.locator('#groups-title:focus').waitFor()
+    await page.locator('#groups a', { hasText: 'a-listed' }).press('Enter')
+    await page.locator('#group-title:focus').waitFor()
+    await page.getByRole('link', { name: 'Close' }).press('Enter')
+    await page.locator('#groups a:focus', { hasText: 'a-listed' }).waitFor()
+
+    await page.evaluate("location.hash = 'not-listed'")
+    await page.getByRole('link', { name: 'Close' }).press('Enter')
+    await page.locator('#groups-title:focus').waitFor()
   })
 
   test('finds who changed a busy counter an hour ago', async (t) => {
