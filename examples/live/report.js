@@ -2,8 +2,6 @@
 
 import { MINUTE_MS, STREAMS } from './page/catalog.js'
 
-const RANGE_MAX_MS = 12 * 60 * MINUTE_MS // well within the default history
-
 /** @type {(value: number | bigint) => string} */
 const format = (value) => value.toLocaleString('en')
 /** @type {(...cells: string[]) => string} */
@@ -11,13 +9,14 @@ const row = (...cells) => cells.map((cell) => cell.padStart(9)).join('')
 
 /**
  * Returns a stream's peak audience, and its viewers, hearts and gifts for each minute, as text.
+ * It fails if the history does not reach back to the opening, because a part would give a wrong peak.
  *
  * @param {import('../../sdk/js/types/index.d.ts').Chat} tally with the token of a service
  * @param {string} stream
  * @param {Date} opened a time before its counters were created
  */
 export async function reportOf(tally, stream, opened) {
-  const since = new Date(MINUTE_MS * Math.floor(Math.max(opened.getTime(), Date.now() - RANGE_MAX_MS) / MINUTE_MS))
+  const since = new Date(MINUTE_MS * Math.floor(opened.getTime() / MINUTE_MS))
   const { counters: { viewers, hearts, gifts } } = await tally.timeline(stream, { since, step: '1m', keys: ['viewers', 'hearts', 'gifts'] })
   return [
     `${STREAMS.get(stream)}: the peak audience was ${format(viewers.peak ?? 0)}`,

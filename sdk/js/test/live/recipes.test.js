@@ -179,6 +179,11 @@ test('a room that is still open', needsCluster, async (t) => {
     for (const id of ['payment:17', 'gift:tap-1', 'refund:tap-1']) assert.ok(await remembered('wallet:ann', id) >= opening, id)
   })
 
+  await t.test('a report that misses the start of its stream fails', async () => {
+    const late = { ...setting, room: 'room:1', openedAt: new Date() }
+    await assert.rejects(run(late, sectionsOf("The host's report")), /the room opened earlier/)
+  })
+
   await t.test('boards follow the local calendar', () => {
     const [summer, winter] = ['2030-10-27T00:30:00Z', '2030-10-27T01:30:00Z'].map((time) => boardsAt(time, 'Europe/Berlin'))
     assert.deepEqual([summer.hour, winter.hour, summer.day], ['board:2030-10-27T2+02:00', 'board:2030-10-27T2+01:00', winter.day])

@@ -1,10 +1,11 @@
-// Runs the recipe of docs/using/timeline.md, and compares its counters with timelines.
+// Runs the consumer that docs/using/timeline.md recommends, and compares its counters with timelines.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { keepChart } from '../../../../examples/live/chart.js'
+import { reportOf } from '../../../../examples/live/report.js'
 import { connect } from '../../src/index.js'
 import { Cluster, missingForCluster, skipFor } from './cluster.js'
-import { blocksIn } from './manual.js'
 
 test('the chart for an audience agrees with the timeline', skipFor(missingForCluster()), async (t) => {
   const cluster = await Cluster.prepare()
@@ -12,14 +13,10 @@ test('the chart for an audience agrees with the timeline', skipFor(missingForClu
   await cluster.run('up', '--nodes', '1')
   const tally = connect(cluster.nodes.n1)
   t.after(() => tally.destroy())
-  const [{ code }] = blocksIn('docs/using/timeline.md').filter((block) => block.language === 'js')
   const start = () => {
-    const end = new AbortController()
-    const ended = assert.rejects(Function('tally', 'signal', `return (async () => {\n${code}})()`)(tally, end.signal), { reason: 'aborted' })
-    return () => {
-      end.abort()
-      return ended
-    }
+    const backend = connect(cluster.nodes.n1)
+    const ended = assert.rejects(keepChart(backend, new Date(Date.now() - 3_600_000), '24h'), { reason: 'not_ready' })
+    return () => Promise.all([backend.destroy(), ended])
   }
   /** @param {string} group @param {number} viewers */
   const reaches = (group, viewers) => new Promise((resolve) => {
@@ -46,4 +43,12 @@ test('the chart for an audience agrees with the timeline', skipFor(missingForClu
   await reaches(`chart:live:1:${changes[1].time.toISOString().slice(0, 16)}`, 41)
   await restarted()
   assert.deepEqual(await tally.get('peak:live:1'), { viewers: 41 })
+
+  // The example's report begins at the opening, however long ago that was, or fails.
+  await tally.increase('live:1', 'gifts')
+  const hoursAgo = (/** @type {number} */ hours) => new Date(Date.now() - hours * 3_600_000)
+  const [title, , ...minutes] = (await reportOf(tally, 'live:1', hoursAgo(20))).split('\n')
+  assert.match(title, /the peak audience was 41$/)
+  assert.ok(minutes.length > 20 * 60, `the report has ${minutes.length} minutes`)
+  await assert.rejects(reportOf(tally, 'live:1', hoursAgo(30)), { reason: 'invalid_request' })
 })

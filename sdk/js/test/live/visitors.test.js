@@ -226,6 +226,10 @@ describe('visitors and services', skipFor(missingForCluster()), () => {
     await service.increase('usage:c', 'calls', { value: 850, once: 'merge:undo' })
     await service.increase('usage:c', 'calls', { value: 12, once: 'call-1' })
     await service.decrease('usage:c', 'calls', { value: 2 })
+    // Nor is the manual's correction of a wrong set.
+    const [, correction] = readFileSync(new URL('../../../../docs/operating/backup.md', import.meta.url), 'utf8').match(/a `set` from .* --once (\S+)`/) ?? []
+    await service.set('usage:c', 'calls', 5)
+    await service.increase('usage:c', 'calls', { value: 855, once: correction })
     await service.increase('usage:end', 'calls')
     const done = new Error('done')
     /** @type {any[]} */
