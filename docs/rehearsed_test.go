@@ -1,46 +1,50 @@
 package docs_test
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
-	"strconv"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
 
-// TestRehearsedSectionsKeepTheirBlocks guards the slow tests that pick blocks by their position. If a
-// section gained or lost a block, they would run the wrong commands, or leave the new ones out.
-func TestRehearsedSectionsKeepTheirBlocks(t *testing.T) {
-	const list = "scripts/lib/sections.txt"
-	sections, err := os.ReadFile("../" + list)
-	check(t, err)
-	for line := range strings.Lines(string(sections)) {
-		if strings.HasPrefix(line, "#") {
-			continue
-		}
-		want, section, _ := strings.Cut(strings.TrimSpace(line), " ")
-		file, heading, _ := strings.Cut(section, " ")
-		page, err := os.ReadFile(filepath.Join("operating", file))
-		check(t, err)
-		if got := blocksBelow(string(page), heading); strconv.Itoa(got) != want {
-			t.Errorf("%s has %d blocks below %q instead of %s; update the scripts that run them, and then %s", file, got, heading, want, list)
-		}
-	}
-}
+var (
+	blockLabel = regexp.MustCompile("<!-- block: (\\S+) -->\n( *```)?")
+	// blockUse matches the calls with which scripts run a block, and the constants of the chart's test.
+	blockUse = regexp.MustCompile(`(?m)^[^#\n]*?\b(?:(?:documented|stops|paste_and_leave)(?: \d| "\S+")?|adapted|together|block|block =) "?([a-z]+(?:-[a-z]+)+)`)
+)
 
-// blocksBelow counts the code blocks between a heading and the next heading of any level.
-func blocksBelow(page, heading string) (blocks int) {
-	inBlock, inSection := false, false
-	for line := range strings.Lines(page) {
-		switch {
-		case strings.HasPrefix(strings.TrimSpace(line), "```"):
-			inBlock = !inBlock
-			if inBlock && inSection {
-				blocks++
+// TestNamedBlocksAreRun notices at once what the slow tests that run blocks by name would notice much later,
+// or never: a name that is missing, ambiguous or unused.
+func TestNamedBlocksAreRun(t *testing.T) {
+	pages := map[string]string{} // by the name of a block
+	walk(t, ".md", func(file, content string) {
+		for _, label := range blockLabel.FindAllStringSubmatch(content, -1) {
+			if name := label[1]; label[2] == "" || pages[name] != "" {
+				t.Errorf("%s: the name %s must be unique, and stand directly above a code block", file, name)
 			}
-		case !inBlock && strings.HasPrefix(line, "#"):
-			inSection = strings.Trim(line, "# \n") == heading
+			pages[label[1]] = file
+		}
+	})
+	tests := []string{"../deploy/helm/manual_test.go"}
+	for _, pattern := range []string{"../scripts/*_test.sh", "../scripts/lib/*.sh"} {
+		found, err := filepath.Glob(pattern)
+		check(t, err)
+		tests = append(tests, found...)
+	}
+	unused := maps.Clone(pages)
+	for _, test := range tests {
+		content, err := os.ReadFile(test)
+		check(t, err)
+		for _, use := range blockUse.FindAllStringSubmatch(strings.ReplaceAll(string(content), "&&", "\n"), -1) {
+			if delete(unused, use[1]); pages[use[1]] == "" {
+				t.Errorf("%s runs the block %s, but no page has the line <!-- block: %[2]s -->", test, use[1])
+			}
 		}
 	}
-	return blocks
+	for _, name := range slices.Sorted(maps.Keys(unused)) {
+		t.Errorf("no test runs the block %s of %s; run it, or remove its name", name, pages[name])
+	}
 }

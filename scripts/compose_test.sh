@@ -24,11 +24,11 @@ main() {
   make_go_image
 
   step "one command builds the image and starts three nodes"
-  documented "Three nodes with Compose" 1
+  documented compose-start
   printed '"likes":1}' '^n3-'
 
   step "the README's requests work unchanged"
-  quietly bash -ec "$(code_in README.md Walk-through console 1 | sed -n -e 's/^\$ curl/curl/p' -e '/^  /p'); wait"
+  quietly bash -ec "$(block first-requests | sed -n -e 's/^\$ curl/curl/p' -e '/^  /p'); wait"
   printed '"type":"increase","group":"room","key":"likes"'
 
   step "the image equals that of a release"
@@ -38,7 +38,7 @@ main() {
   quietly diff <(describe_image tally:0.26.0) <(describe_image tally:local)
 
   step "the image of a release takes over the data, without an override file"
-  documented "The image of a release" 1
+  documented compose-release-image
   all_nodes_run_the_release
   quietly docker compose exec n2 tally get room likes
   printed '^2$'
@@ -61,7 +61,7 @@ count_through_faults() {
   counting_continues
 
   step "the count is exact through an upgrade, a killed leader and a restart of all nodes"
-  documented "Three nodes with Compose" 2
+  documented compose-upgrade
   quietly docker compose ps --format '{{.Image}}'
   [ "$(grep -c tally:local "$work/out")" -eq 3 ] || fail "not all nodes were upgraded"
   ! runs_the_release n1 || fail "the build has not replaced the image of the release"
@@ -76,14 +76,14 @@ count_through_faults() {
 
 back_up_and_restore() {
   step "a backup is restored, and a corrupt one deletes nothing"
-  documented "Back up and restore with Compose" 1
+  documented compose-backup
   mv tally.backup good.backup
   head -c -1 good.backup >tally.backup
-  ! bash -c "$(block "Back up and restore with Compose" 2)" >"$work/out" 2>&1 || fail "a corrupt backup was restored"
+  ! bash -c "$(block compose-restore)" >"$work/out" 2>&1 || fail "a corrupt backup was restored"
   all_nodes_have_total
   mv good.backup tally.backup
   quietly docker compose exec n1 tally increase load writes
-  documented "Back up and restore with Compose" 2
+  documented compose-restore
   all_nodes_have_total
 }
 
@@ -91,7 +91,7 @@ back_up_and_restore() {
 run_application() {
   step "an application in a fourth container fails over"
   quietly docker tag tally:local docker.io/library/my-app
-  block "An application beside the nodes" 1 >compose.override.yaml
+  block compose-application >compose.override.yaml
   quietly docker compose run --rm -T app --timeout 2m increase room visits
   quietly docker compose kill n1
   quietly docker compose run --rm -T --no-deps app --timeout 2m increase room visits
@@ -101,24 +101,24 @@ run_application() {
 
 require_tokens() {
   step "the nodes keep running if sudo fails"
-  block "Require tokens in Compose" 1 >compose.override.yaml
-  ! bash -c "sudo() { false; }; $(block "Require tokens in Compose" 2)" >"$work/out" 2>&1 || fail "the failure is hidden"
+  block compose-token-settings >compose.override.yaml
+  ! bash -c "sudo() { false; }; $(block compose-create-secret)" >"$work/out" 2>&1 || fail "the failure is hidden"
   await "n2 is ready" curl --silent --fail http://127.0.0.1:8102/readyz
 
   step "the nodes read a secret"
-  documented "Require tokens in Compose" 2
-  documented "Require tokens in Compose" 3
+  documented compose-create-secret
+  documented compose-use-token
   printed '^n3-'
   all_nodes_require_tokens
 
   step "a refused backup does not replace the last one"
-  ! bash -c "$(block "Back up and restore with Compose" 1)" >"$work/out" 2>&1 || fail "a backup needs no token"
+  ! bash -c "$(block compose-backup)" >"$work/out" 2>&1 || fail "a backup needs no token"
   quietly "$work/tally" backup --check tally.backup
 }
 
 keep_tokens() {
   step "the image of a release keeps the tokens on, and later commands keep both"
-  documented "The image of a release" 1
+  documented compose-release-image
   all_nodes_run_the_release
   all_nodes_require_tokens
   quietly docker compose down
@@ -148,13 +148,13 @@ runs_the_release() { # $1: node
 run_single_containers() {
   local variables
   step "one container serves the host"
-  documented "One container" 1
+  documented one-container
   quietly curl --silent -X POST http://localhost:8101/v1/groups/room/counters/likes/increase
   printed '"likes":1}'
   quietly docker rm --force tally
 
   step "the service of a CI job answers under its name"
-  variables=$(block "A service in a CI job" 1 | sed -n 's/^ *\(TALLY_[A-Z_]*\): "\?\([^"]*\)"\?$/\1=\2/p')
+  variables=$(block ci-service | sed -n 's/^ *\(TALLY_[A-Z_]*\): "\?\([^"]*\)"\?$/\1=\2/p')
   quietly docker network create job
   quietly docker run --detach --name tally --network job --env-file <(echo "$variables") tally:0.26.0
   quietly docker exec tally tally wait
@@ -182,13 +182,9 @@ describe_image() { # $1: image
   find "$root" -mindepth 1 -printf '%P %y %m %U:%G\n' | sort
 }
 
-block() { # $1: heading, $2: number of the block
-  code_in docs/operating/install.md "$1" any "$2" || fail "install.md has no block $2 below $1"
-}
-
-documented() { # the arguments of block
+documented() { # $1: name of the block
   local commands
-  commands=$(block "$@")
+  commands=$(block "$1")
   quietly bash -euc "$commands"
 }
 

@@ -80,7 +80,7 @@ step_go_from_git() {
   export GOPROXY GOMODCACHE=$work/modules GONOSUMDB='*' GOPRIVATE=${repository%%/*} GOBIN=$PWD/bin
   export GIT_ALLOW_PROTOCOL=file:https GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=url.file://$work/.insteadOf GIT_CONFIG_VALUE_0=https://${repository%/*}/
 
-  TMPDIR=$PWD documented docs/operating/install.md "From a git URL"
+  TMPDIR=$PWD documented install-from-git
   bin/tally version | grep -q "^tally v0.0.0-[0-9]*-$commit$" || fail "$(bin/tally version)"
   counts bin/tally -e "$url" increase room likes
 
@@ -107,7 +107,7 @@ func main() {
 	fmt.Println(value)
 }
 END
-  documented docs/using/go.md Install
+  documented install-go-client
   counts go run .
 }
 
@@ -127,10 +127,10 @@ step_generated_typescript() {
   counts node count.js "$url"
 }
 
-# documented runs the first block of commands below a heading.
-documented() { # $1: document, $2: heading
+# documented runs a block of the manual.
+documented() { # $1: name of the block
   local commands
-  commands=$(code_in "$checkout/$1" "$2" any 1) || fail "$1 has no block below $2"
+  commands=$(block "$1") || fail "cannot read the manual"
   bash -euc "$commands" >out 2>&1 || fail "$commands: $(cat out)"
 }
 

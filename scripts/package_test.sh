@@ -36,13 +36,13 @@ main() {
     await "machine $n runs" on "$n" systemctl --quiet is-active multi-user.target
     cp "$work"/old/*.deb "$work/$n/root/root/tally_0.26.0_amd64.deb"
   done
-  together install.md Install 1
-  together install.md Install 2
-  documented 1 install.md Install 3
+  together install-the-package
+  together configure-a-node
+  documented 1 try-the-cluster
   printed "^likes.1$" "^n3.follower\|^n3.leader"
 
   step "a single node refuses a private directory, and waits for its disk"
-  documented 4 production.md "1. Install the package" 1
+  documented 4 production-install
   boot_hazards 4
 
   step "the package is complete"
@@ -64,7 +64,7 @@ main() {
   step "nodes are upgraded one after the other"
   for n in 1 2 3; do
     cp "$work"/new/*.deb "$work/$n/root/root/tally_0.26.0_amd64.deb" # both pages use this name
-    documented "$n" upgrading.md "Upgrades, restarts and rotation" 1
+    documented "$n" upgrade-a-node
     quietly on "$n" tally -e "10.0.0.$n:8101" increase room likes
     printed "^$((n + 1))$"
     quietly on "$n" curl --silent "http://10.0.0.$n:8101/"
@@ -90,10 +90,10 @@ main() {
     rm /etc/systemd/system/tally.service.d/disk.conf'
 
   step "a secured cluster needs TLS and tokens"
-  documented 1 production.md "2. Create the certificates and the secret" 1
-  together install.md "TLS and tokens" 1
-  together install.md "TLS and tokens" 2
-  documented 1 production.md "4. Check the cluster" 1
+  documented 1 production-credentials
+  together configure-tls
+  together start-with-tls
+  documented 1 production-check
   healthy 4 1 2 3
   quietly on 1 curl --silent --cacert tls/ca.crt https://10.0.0.2:8101/v1/cluster
   printed '"status":401'
@@ -109,22 +109,22 @@ main() {
   quietly on 4 systemctl stop prometheus prometheus-alertmanager
 
   step "backups are made by hand and by a service"
-  documented 1 backup.md "Backup and recovery" 1
-  documented 1 backup.md "Update the nightly backup" 1
+  documented 1 take-a-backup
+  documented 1 update-nightly-backup
 
   step "a backup is restored"
   shell 1 'tally increase room likes'
-  for n in 1 2 3; do documented "$n" backup.md "1. Set the old data aside" 1; done
-  documented 1 backup.md "2. Restore one node" 1
-  for n in 2 3; do documented "$n" backup.md "3. Start the other nodes" 1; done
+  for n in 1 2 3; do documented "$n" set-data-aside; done
+  documented 1 restore-one-node
+  for n in 2 3; do documented "$n" start-other-nodes; done
   healthy 4 1 2 3
 
   step "the last node is recovered"
   shell 1 'tally increase room likes'
   healthy 5 1
-  for n in 2 3; do documented "$n" backup.md "1. Set the old data aside" 1; done
-  documented 1 backup.md "A majority is lost for good" 1
-  for n in 2 3; do documented "$n" backup.md "3. Start the other nodes" 1; done
+  for n in 2 3; do documented "$n" set-data-aside; done
+  documented 1 recover-a-survivor
+  for n in 2 3; do documented "$n" start-other-nodes; done
   healthy 5 1 2 3
 
   step "a removed package leaves the data"
@@ -136,13 +136,13 @@ main() {
 
   step "a node is replaced"
   quietly on 3 systemctl disable --now tally
-  documented 4 install.md Install 1
+  documented 4 install-the-package
   # The manual's new machine is 10.0.0.5. Here, machine 4 takes its place.
-  commands=$(block members.md "Replace a node" 1)
+  commands=$(block name-the-new-node)
   shell 1 "${commands//10.0.0.5/10.0.0.4}"
-  documented 1 members.md "Replace a node" 2
-  documented 1 members.md "Replace a node" 3
-  documented 4 members.md "Replace a node" 4
+  documented 1 remove-the-old-node
+  documented 1 prepare-the-new-node
+  documented 4 start-the-new-node
   healthy 5 1 2 4
 
   step "a purged package leaves only backups, and the user who owns them"
@@ -198,7 +198,7 @@ boot_hazards() { # $1: number of the machine
   shell "$1" 'mkdir /disk
     printf "%s\n" "[Mount]" What=/disk Where=/srv/disk Options=bind >/etc/systemd/system/srv-disk.mount
     systemctl start srv-disk.mount'
-  documented "$1" install.md "Put the data on another disk" 1
+  documented "$1" move-the-data
   shell "$1" 'systemctl stop tally srv-disk.mount
     printf "%s\n" "identity: jwt" "jwt-secret-file: /etc/tally/secret" >>/etc/tally/tally.yaml
     if systemctl start tally; then exit 1; fi
@@ -220,19 +220,19 @@ go_to_production() {
   for n in 1 2 3; do
     shell "$n" 'systemctl disable --now tally && rm -rf /var/lib/tally/* /etc/tally/* tls'
   done
-  documented 1 production.md "2. Create the certificates and the secret" 1
-  for n in 1 2 3; do documented "$n" production.md "3. Start the nodes" 1; done
-  documented 1 production.md "4. Check the cluster" 1
+  documented 1 production-credentials
+  for n in 1 2 3; do documented "$n" production-start; done
+  documented 1 production-check
   printed leader follower
 
-  documented 1 production.md "6. Set up the alerts" 1 # early, because Prometheus needs time to scrape
-  documented 4 production.md "6. Set up the alerts" 2
+  documented 1 production-copy-alerts # early, because Prometheus needs time to scrape
+  documented 4 production-prometheus
 
-  commands=$(block production.md "5. Back up every night" 1)
+  commands=$(block production-backup)
   shell 1 "install -d -o tally /srv/backups; ${commands/s3:s3.example.org\/my-backups\/nightly//srv/backups}"
-  documented 1 production.md "5. Back up every night" 2
+  documented 1 production-check-backup
 
-  documented 1 production.md "7. Connect your application" 1
+  documented 1 production-connect
   printed '^1$'
   shell 1 'tally increase room likes=3' # the value that the earlier cluster had
 }
@@ -331,14 +331,14 @@ shell() { # $1: number of the machine, $2: commands
 }
 
 # documented runs a block of commands from a document on a machine.
-documented() { # $1: number of the machine, then the arguments of block
+documented() { # $1: number of the machine, $2: name of the block
   local commands
-  commands=$(block "${@:2}")
+  commands=$(block "$2")
   shell "$1" "${commands/i=1/i=$1}"
 }
 
 # together runs a block of commands on all machines at the same time.
-together() { # $1: document, $2: heading, $3: number of the block
+together() { # $1: name of the block
   local second third
   documented 2 "$@" &
   second=$!

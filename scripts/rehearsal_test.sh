@@ -27,9 +27,6 @@ release=$1 skewed_node=$2
 
 bucket_url=http://10.0.0.254:8333
 members=(1 2 3) # the machines that the manual calls the first, the second and the third
-step1=(backup.md "1. Set the old data aside" 1)
-step2=(backup.md "2. Restore one node" 1)
-step3=(backup.md "3. Start the other nodes" 1)
 
 main() {
   create_network
@@ -85,18 +82,18 @@ go_to_production() {
   local n password
   for n in 1 2 3; do new_machine "$n"; done
   allow_ssh 1 2 3
-  documented 1 production.md "2. Create the certificates and the secret" 1
-  for n in 1 2 3; do documented "$n" production.md "3. Start the nodes" 1 i=1 "i=$n"; done
+  documented 1 production-credentials
+  for n in 1 2 3; do documented "$n" production-start i=1 "i=$n"; done
   become_admin
 
   set_up_nightly_backup
   password=$(grep ^RESTIC_PASSWORD= "$work/1/root/etc/tally/backup.env")
   set_up_nightly_backup
   quietly grep -Fx "$password" "$work/1/root/etc/tally/backup.env"
-  documented 1 production.md "5. Back up every night" 2
+  documented 1 production-check-backup
 
   for n in 1 2 3; do set_up_archive "$n"; done
-  documented 1 upgrading.md "Restart all nodes" 1
+  documented 1 restart-all-nodes
   update_safe_copy
 
   connect_application
@@ -116,13 +113,13 @@ restore_last_night() {
   leave_restic_lock 1 # must stop neither the restore nor the next backup
 
   open_new_shells
-  documented 1 backup.md "Fetch a backup" 1
+  documented 1 list-backups
   snapshot=$(grep -oE '^[0-9a-f]{8} ' "$work/out" | tail -n 2 | head -n 1)
-  documented 1 backup.md "Fetch a backup" 2 SNAPSHOT_ID "$snapshot"
-  stops 1 backup.md "Fetch a backup" 2 # with a wrong ID, it must keep the file
+  documented 1 fetch-a-backup SNAPSHOT_ID "$snapshot"
+  stops 1 fetch-a-backup # with a wrong ID, it must keep the file
 
   set_aside 1 2 3 1 # and once more
-  documented 1 "${step2[@]}"
+  documented 1 restore-one-node
   start_others 2 3
   shell 1 'tally get shop credit'
   printed '^777$'
@@ -141,11 +138,11 @@ restore_point_in_time() {
   shell "$first" 'tally delete shop --all'
 
   open_new_shells
-  documented "$first" backup.md "Commands that read the archive" 1
+  documented "$first" read-the-archive
   await "the archive has that time" archive_reaches "$time"
   series=$(tail -n 1 "$work/series" | cut -f 1)
   set_aside "${members[@]}"
-  documented "$first" backup.md "Restore from the archive" 1 SERIES "$series" TIME "$(date -u -d "@$time" +%FT%TZ)"
+  documented "$first" restore-from-archive SERIES "$series" TIME "$(date -u -d "@$time" +%FT%TZ)"
   start_others "${members[@]:1}"
   shell "$first" 'tally get shop credit'
   printed '^888$'
@@ -165,7 +162,7 @@ recover_from_survivor() {
   discard 2
   discard 3
   open_new_shells
-  documented 1 backup.md "A majority is lost for good" 1
+  documented 1 recover-a-survivor
   counting_continues
   add_machine 2 n2 "" 1
   add_machine 3 n3 "" 1 2
@@ -192,7 +189,7 @@ replace_first() {
   allow_ssh 2 5
   cp -a "$work/safe/tls" "$work/2/root/root/"
   cp -a "$work/safe/backup.env" "$work/2/root/etc/tally/"
-  documented 2 backup.md "Every night" 1
+  documented 2 nightly-backup
   add_machine 6 n5 n1 2 5
   members=(2 5 6)
   update_addresses
@@ -213,9 +210,9 @@ renew_certificates() {
   for n in "${members[@]}"; do served_certificate "$n" >"$work/old-$n.crt"; done
   # Without its CA, "tally certs" would create a new one, which no node trusts.
   shell "${members[0]}" 'mv tls hidden'
-  stops "${members[0]}" upgrading.md Certificates 1
+  stops "${members[0]}" renew-certificates
   shell "${members[0]}" 'mv hidden tls; test -e tls/ca.key'
-  documented "${members[0]}" upgrading.md Certificates 1
+  documented "${members[0]}" renew-certificates
   for n in "${members[@]}"; do await "machine $n has a new certificate" has_new_certificate "$n"; done
 }
 
@@ -226,35 +223,35 @@ has_new_certificate() { served_certificate "$1" >"$work/new.crt" && ! cmp -s "$w
 renew_secret() {
   local first=${members[0]} n
   become_admin
-  stops "$first" upgrading.md Secrets 3 # too early, so it must leave the secret alone
+  stops "$first" switch-to-new-secret # too early, so it must leave the secret alone
   for _ in once twice; do
-    documented "$first" upgrading.md Secrets 1
-    for n in "${members[@]}"; do documented "$n" upgrading.md Secrets 2; done
+    documented "$first" create-new-secret
+    for n in "${members[@]}"; do documented "$n" accept-new-secret; done
     shell "$first" 'cat /etc/tally/second-secret >>offered-secrets'
   done
   shell "$first" 'sort -u offered-secrets | wc -l'
   printed '^2$' # the secret of an abandoned rotation may have been stolen
-  documented "$first" upgrading.md "Restart all nodes" 1
+  documented "$first" restart-all-nodes
 
-  for _ in once twice; do documented "$first" upgrading.md Secrets 3; done
+  for _ in once twice; do documented "$first" switch-to-new-secret; done
   become_admin
-  documented "$first" backup.md "Update the nightly backup" 1
+  documented "$first" update-nightly-backup
   connect_application
 
   # If the new secret is stolen now, another rotation must not pretend to replace it.
-  stops "$first" upgrading.md Secrets 1
+  stops "$first" create-new-secret
   printed 'previous rotation'
 
   ! old_token_is_refused || fail "the check cannot tell whether the old secret still works"
-  documented "$first" upgrading.md Secrets 4
+  documented "$first" drop-old-secret
   await "all nodes refuse the old token" old_token_is_refused
-  stops "$first" upgrading.md Secrets 1 # the last step is still missing
-  documented "$first" upgrading.md Secrets 6
+  stops "$first" create-new-secret # the last step is still missing
+  documented "$first" finish-secret-rotation
   update_safe_copy
 }
 
 old_token_is_refused() {
-  [ "$(try "${members[0]}" "$(adapted upgrading.md Secrets 5)" 2>&1 | grep -c unauthenticated)" -eq 3 ]
+  [ "$(try "${members[0]}" "$(adapted try-old-secret)" 2>&1 | grep -c unauthenticated)" -eq 3 ]
 }
 
 # The client does not stop, although the page says so. It must lose only the writes after the backup.
@@ -269,11 +266,11 @@ reset_time() {
 
   become_admin
   least=$(last_count)
-  documented "$first" backup.md "Reset the time" 1
+  documented "$first" back-up-before-reset
   kept="$least $(($(last_count) + 1))"
   counting_continues
   set_aside "${members[@]}"
-  documented "$first" backup.md "Reset the time" 2
+  documented "$first" reset-time
   start_others "${members[@]:1}"
 }
 
@@ -304,10 +301,10 @@ move_to_another_disk() {
   local n
   for n in "${members[@]}"; do
     shell "$n" 'mkdir /srv/disk'
-    stops "$n" install.md "Put the data on another disk" 1 # the disk is not mounted yet
+    stops "$n" move-the-data # the disk is not mounted yet
     mount_disk "$n" /srv/disk
-    documented "$n" install.md "Put the data on another disk" 1
-    stops "$n" install.md "Put the data on another disk" 1 # a second run
+    documented "$n" move-the-data
+    stops "$n" move-the-data # a second run
     shell "$n" 'systemctl is-active tally && test -e /srv/disk/tally/node.json && test ! -e /var/lib/tally/node.json'
   done
   shell "$n" 'sed -i "\| /var/lib/tally |d" /etc/fstab'
@@ -322,7 +319,7 @@ boot_without_ntp() {
   reboot "$n"
   shell "$n" 'journalctl --boot --unit tally; systemctl list-jobs'
   printed 'No entries' 'tally.service *start *waiting' 'systemd-time-wait-sync.service *start *running'
-  documented "$n" troubleshooting.md "A node waits for NTP" 1
+  documented "$n" stop-waiting-for-ntp
 }
 
 lose_everything() {
@@ -337,35 +334,35 @@ lose_everything() {
   for n in 1 2 3; do new_machine "$n"; done
   allow_ssh 1 2 3
   cp -a "$work/safe/tls" "$work/1/root/root/"
-  documented 1 production.md "2. Create the certificates and the secret" 1
+  documented 1 production-credentials
   for n in 1 2 3; do
-    documented "$n" production.md "3. Start the nodes" 1 i=1 "i=$n" 'systemctl enable --now --no-block tally' 'chown tally /var/lib/tally'
+    documented "$n" production-start i=1 "i=$n" 'systemctl enable --now --no-block tally' 'chown tally /var/lib/tally'
     set_up_archive "$n"
   done
   cp -a "$work/safe/backup.env" "$work/1/root/etc/tally/"
 
-  documented 1 backup.md "Fetch a backup" 2 SNAPSHOT_ID latest
+  documented 1 fetch-a-backup SNAPSHOT_ID latest
   set_aside 1 2 3
-  stops 1 "${step2[@]}" # a new disk does not show which cluster is meant
+  stops 1 restore-one-node # a new disk does not show which cluster is meant
   old=$(grep -oE -- '--replace=[0-9a-f,]+' "$work/out" | head -n 1)
-  documented 1 "${step2[@]}" --replace "$old"
+  documented 1 restore-one-node --replace "$old"
   start_others "${members[@]:1}"
-  documented 1 backup.md "Every night" 1
-  documented 1 backup.md "Update the nightly backup" 1
+  documented 1 nightly-backup
+  documented 1 update-nightly-backup
 }
 
 # --- Steps that several procedures link to ---------------------------------------
 
-become_admin() { documented "${members[0]}" production.md "4. Check the cluster" 1; }
+become_admin() { documented "${members[0]}" production-check; }
 
 connect_application() {
-  documented "${members[0]}" production.md "7. Connect your application" 1
+  documented "${members[0]}" production-connect
   cp "$work/${members[0]}/root/root/app.token" "$work/app.token"
 }
 
-set_up_nightly_backup() { documented 1 production.md "5. Back up every night" 1 s3.example.org "$bucket_url"; }
+set_up_nightly_backup() { documented 1 production-backup s3.example.org "$bucket_url"; }
 
-set_up_archive() { documented "$1" backup.md "Archive to a bucket" 1 https://s3.eu-west-1.amazonaws.com "$bucket_url"; }
+set_up_archive() { documented "$1" set-up-archive https://s3.eu-west-1.amazonaws.com "$bucket_url"; }
 
 update_safe_copy() {
   mkdir -p "$work/safe"
@@ -376,7 +373,7 @@ update_safe_copy() {
 set_aside() { # numbers of machines
   local n folder
   for n in "$@"; do
-    documented "$n" "${step1[@]}"
+    documented "$n" set-data-aside
     folder=$(sed -n 's/^moved to\t//p' "$work/out")
     [ -z "$folder" ] || shell "$n" "find $folder -type f -exec cksum {} + >>old-checksums; echo $folder >last-folder"
   done
@@ -384,7 +381,7 @@ set_aside() { # numbers of machines
 
 start_others() { # numbers of machines
   local n
-  for n in "$@"; do documented "$n" "${step3[@]}"; done
+  for n in "$@"; do documented "$n" start-other-nodes; done
   become_admin
 }
 
@@ -395,24 +392,24 @@ add_machine() { # $1: its number, $2: ID of its node, $3: ID to remove or "", th
 }
 
 add_node() { # the arguments of add_machine
-  local first=$4 steps=(members.md "Replace a node")
-  documented "$first" "${steps[@]}" 1 'id=n4 address=10.0.0.5' "id=$2 address=10.0.0.$1" \
+  local first=$4
+  documented "$first" name-the-new-node 'id=n4 address=10.0.0.5' "id=$2 address=10.0.0.$1" \
     10.0.0.1:8101,10.0.0.2:8101 "$(endpoints "${@:4}")"
-  [ -z "$3" ] || documented "$first" "${steps[@]}" 2 n3 "$3"
-  documented "$first" "${steps[@]}" 3
+  [ -z "$3" ] || documented "$first" remove-the-old-node n3 "$3"
+  documented "$first" prepare-the-new-node
   set_up_archive "$1"
-  documented "$1" "${steps[@]}" 4
-  documented "$first" "${steps[@]}" 5
-  documented "$first" backup.md "Update the nightly backup" 1
+  documented "$1" start-the-new-node
+  documented "$first" check-the-new-node
+  documented "$first" update-nightly-backup
 }
 
 update_addresses() {
   local n peers
   peers=$(endpoints "${members[@]}")
   for n in "${members[@]}"; do
-    documented "$n" members.md "Update the addresses" 1 10.0.0.1:9101,10.0.0.2:9101,10.0.0.5:9101 "${peers//:8101/:9101}"
+    documented "$n" update-addresses 10.0.0.1:9101,10.0.0.2:9101,10.0.0.5:9101 "${peers//:8101/:9101}"
   done
-  documented "${members[0]}" upgrading.md "Restart all nodes" 1
+  documented "${members[0]}" restart-all-nodes
   shell "${members[0]}" 'tally status -o json'
   ! grep -q unknown_address "$work/out" || fail "the settings still have an outdated address"
 }
@@ -462,10 +459,10 @@ endpoints() { printf '10.0.0.%s:8101\n' "$@" | paste -s -d ,; }
 
 # adapted prints a block of the manual. It replaces the given texts, or else the addresses and IDs
 # of the three nodes by the present ones.
-adapted() { # $1: page, $2: heading, $3: number of the block, then pairs of a text and its replacement
+adapted() { # $1: name of the block, then pairs of a text and its replacement
   local commands i id
-  commands=$(block "${@:1:3}") || exit # a command substitution does not inherit set -e
-  shift 3
+  commands=$(block "$1") || exit # a command substitution does not inherit set -e
+  shift
   if [ $# -eq 0 ]; then
     for i in 2 1 0; do # from the last, because a machine only ever moves to an earlier place
       commands=${commands//10.0.0.$((i + 1))/10.0.0.${members[i]}}
@@ -527,7 +524,7 @@ new_machine() { # $1: number
     { dpkg-deb --field restic.deb; stat --printf "Filename: ./%n\nSize: %s\n" restic.deb
       echo "SHA256: $(sha256sum <restic.deb | cut -c -64)"; } >Packages
     echo "deb [trusted=yes] file:/srv/packages ./" >/etc/apt/sources.list'
-  documented "$1" production.md "1. Install the package" 1
+  documented "$1" production-install
 }
 
 # allow_ssh gives the first machine the access that the checklist asks for. No other machine has a key.

@@ -38,8 +38,8 @@ count_through_faults() {
   step "the last release starts a cluster"
   for n in 1 2 3; do
     copy_package "$n" "$last_release"
-    documented "$n" install.md Install 1
-    documented "$n" install.md Install 2 &
+    documented "$n" install-the-package
+    documented "$n" configure-a-node &
     starts+=($!)
   done
   for n in "${starts[@]}"; do wait "$n"; done
@@ -49,7 +49,7 @@ count_through_faults() {
   for n in 1 2 3; do
     counting_continues
     copy_package "$n" "$release"
-    documented "$n" upgrading.md "Upgrades, restarts and rotation" 1
+    documented "$n" upgrade-a-node
     quietly curl --silent "http://10.0.0.$n:8101/"
     printed v0.9.0-test.1
   done
@@ -77,7 +77,7 @@ count_through_faults() {
 run_single_node() {
   local commands
   step "a node refuses the unit's private /var/tmp, and the journal has that as an error"
-  documented 1 install.md Install 1
+  documented 1 install-the-package
   shell 1 'sed -i "s|^data-dir:.*|data-dir: /var/tmp/tally|" /etc/tally/tally.yaml
     if systemctl start tally; then exit 1; fi
     sed -i "s|^data-dir:.*|data-dir: /var/lib/tally|" /etc/tally/tally.yaml
@@ -104,7 +104,7 @@ run_single_node() {
     touch /run/disk
     systemctl daemon-reload
     systemctl start srv-disk.mount'
-  documented 1 install.md "Put the data on another disk" 1
+  documented 1 move-the-data
   reboot 1
   shell 1 'systemctl list-jobs tally.service'
   printed 'start *waiting'
@@ -124,12 +124,12 @@ run_single_node() {
 
   step "the single server's backup can be restored despite the lock of an interrupted run"
   shell 1 'cp /run/secret /etc/tally/secret; install -d -o tally /srv/backups'
-  commands=$(block ../using/tutorial.md "8. Back up every night" 1 && block production.md "5. Back up every night" 1)
+  commands=$(block use-the-single-server && block production-backup)
   shell 1 "${commands/s3:s3.example.org\/my-backups\/nightly//srv/backups}"
-  documented 1 ../using/tutorial.md "8. Back up every night" 2
+  documented 1 save-the-settings
   leave_restic_lock 1
   shell 1 'systemctl stop tally; rm /etc/tally/backup.env'
-  documented 1 ../using/tutorial.md "If the server is lost" 1
+  documented 1 restore-the-single-server
 
   step "after a purge, a boot starts neither the node nor its backups"
   shell 1 'cp /usr/share/tally/tally-backup.* /etc/systemd/system/
@@ -140,9 +140,9 @@ run_single_node() {
   [ ! -s "$work/out" ] || fail "units of the package have started"
 }
 
-documented() { # $1: number of the machine, $2: page, $3: heading, $4: number of the block
+documented() { # $1: number of the machine, $2: name of the block
   local commands
-  commands=$(block "${@:2}")
+  commands=$(block "$2")
   shell "$1" "${commands/i=1/i=$1}"
 }
 

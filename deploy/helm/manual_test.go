@@ -16,23 +16,18 @@ import (
 
 var lastChart = flag.String("last-chart", "", "`directory` with the chart of the last release")
 
-// block names a code block of the manual.
-type block struct {
-	page, heading string
-	number        int
-}
+// block is the name of a code block of the manual.
+type block string
 
-const guide = "operating/kubernetes.md"
-
-var (
-	upgradeRelease   = block{guide, "Upgrade and scale", 1}
-	stopAllPods      = block{"operating/upgrading.md", "Upgrade from an older release", 1}
-	deleteAllPods    = block{guide, "When a pod does not become ready", 1}
-	restartPods      = block{guide, "Rotate credentials", 1}
-	endRotation      = block{guide, "Rotate credentials", 2}
-	addCA            = block{guide, "Rotate the chart's CA", 1}
-	issueCertificate = block{guide, "Rotate the chart's CA", 2}
-	removeCA         = block{guide, "Rotate the chart's CA", 3}
+const (
+	upgradeRelease   block = "helm-upgrade"
+	stopAllPods      block = "stop-all-pods"
+	deleteAllPods    block = "delete-all-pods"
+	restartPods      block = "restart-pods"
+	endRotation      block = "helm-end-rotation"
+	addCA            block = "helm-add-ca"
+	issueCertificate block = "helm-issue-certificate"
+	removeCA         block = "helm-remove-ca"
 )
 
 // TestManual runs the manual's commands on an installation of the last release's chart. Each
@@ -275,7 +270,7 @@ func (c *installation) follow(b block, flags ...string) {
 // the block's last line.
 func (c *installation) command(b block, flags ...string) []string {
 	c.Helper()
-	code := run(c.T, "bash", "-c", `. ../../scripts/lib/manual.sh; code_in "$@"`, "bash", "../../docs/"+b.page, b.heading, "any", fmt.Sprint(b.number))
+	code := run(c.T, "bash", "-c", `. ../../scripts/lib/manual.sh; block "$1"`, "bash", string(b))
 	code = regexp.MustCompile(`dist/tally-\S+\.tgz`).ReplaceAllLiteralString(strings.TrimSpace(code), packaged(c.T, "tally-[0-9]*.tgz"))
 	return []string{"env", "--chdir", work, "timeout", "5m", "bash", "-c", code + " " + strings.Join(flags, " ")}
 }

@@ -8,10 +8,10 @@ skip_one_set_aside() {
   take_backup
   set_aside 1 2
   await "the forgotten node has no leader" has_no_leader 3
-  documented 1 "${step2[@]}"
+  documented 1 restore-one-node
   await "the old node says what to do" log_says 3 'has replaced its cluster.*tally set-aside'
   refuses_writes 3 'has replaced its cluster'
-  stops 3 "${step3[@]}"
+  stops 3 start-other-nodes
   printed 'holds the data of n3'
   set_aside 3
   start_others 2 3
@@ -25,11 +25,11 @@ skip_two_set_asides() {
   take_backup
   set_aside 1
   counting_continues
-  paste_and_leave 1 "${step2[@]}"
+  paste_and_leave 1 restore-one-node
   restore=$!
   await "the restored node names an old one" status_says 1 'will not serve, because n[23] at'
   for n in 2 3; do
-    stops "$n" "${step3[@]}"
+    stops "$n" start-other-nodes
     printed "holds the data of n$n"
   done
   refuses_writes 1 'stop the old nodes'
@@ -39,7 +39,7 @@ skip_two_set_asides() {
   counting_continues
 
   set_aside 2 3
-  documented 1 backup.md "A majority is lost for good" 1 --replace "$old"
+  documented 1 recover-a-survivor --replace "$old"
   wait "$restore" || true # the start of step 2 was interrupted
   start_others 2 3
 }
@@ -48,16 +48,16 @@ skip_two_set_asides() {
 skip_first_set_aside() {
   take_backup
   set_aside 2
-  stops 1 "${step2[@]}"
+  stops 1 restore-one-node
   printed 'in use by the process'
   shell 1 'systemctl stop tally'
   shell 3 'systemctl stop tally'
-  stops 1 "${step2[@]}"
+  stops 1 restore-one-node
   printed 'run "tally set-aside" on every machine'
 
   set_aside 1
-  documented 1 "${step2[@]}"
-  stops 3 "${step3[@]}"
+  documented 1 restore-one-node
+  stops 3 start-other-nodes
   printed 'holds the data of n3'
   shell 3 'systemctl start --no-block tally' # as after a reboot
   await "the old node says what to do" status_says 3 'has replaced its cluster.*tally set-aside'
@@ -72,7 +72,7 @@ old_majority_returns() {
   become_admin
   await "n1 leads" try 1 'tally transfer-leader n1'
   for n in 2 3; do shell "$n" 'systemctl stop tally'; done
-  documented 1 backup.md "A majority is lost for good" 1
+  documented 1 recover-a-survivor
   counting_continues
   for n in 2 3; do shell "$n" 'systemctl start --no-block tally'; done
   for n in 2 3; do
@@ -92,28 +92,28 @@ skip_restore() {
   take_backup
   set_aside 1 2 3
   for n in 3 2 1; do
-    paste_and_leave "$n" "${step3[@]}"
+    paste_and_leave "$n" start-other-nodes
     starts+=($!)
     await "n$n says to restore" status_says "$n" 'was set aside.*tally restore'
   done
   await "all nodes have found each other" status_says 1 'no node in the settings has data'
   refuses_writes 1 'was set aside'
 
-  stops 1 "${step2[@]}"
+  stops 1 restore-one-node
   printed 'stop it first'
   shell 1 'systemctl stop tally'
-  documented 1 "${step2[@]}"
+  documented 1 restore-one-node
   for n in 0 1; do wait "${starts[n]}" || fail "step 3 did not succeed after the restore"; done
 }
 
 repeat_restore() {
   take_backup
   set_aside 1 2 3
-  documented 1 "${step2[@]}"
+  documented 1 restore-one-node
   counting_continues
-  stops 1 "${step2[@]}"
+  stops 1 restore-one-node
   cp "$work/1/root/root/tally.backup" "$work/2/root/root/"
-  paste_and_leave 2 "${step2[@]}"
+  paste_and_leave 2 restore-one-node
   await "the second restored node names the first" status_says 2 'will not serve, because n1 at 10.0.0.1:9101'
   refuses_writes 2 'n1 at'
   set_aside 2
@@ -121,7 +121,7 @@ repeat_restore() {
   # Without its timeout, the check of the cluster prints the same after two minutes.
   shell 1 '! tally wait --writable --timeout 0'
   printed 10.0.0.2:8101
-  documented 2 "${step3[@]}"
+  documented 2 start-other-nodes
   shell 1 '! tally wait --writable --timeout 0'
   printed 10.0.0.3:8101
   start_others 3
@@ -131,28 +131,28 @@ repeat_restore() {
 go_back() {
   local n revision best
   become_admin
-  documented 1 backup.md "Backup and recovery" 1
+  documented 1 take-a-backup
   shell 1 'tally set shop credit=999'
   counting_continues
   count_at 10.0.0.254:1
   await "the client has left" grep 10.0.0.254:1 "$work/refusal"
   set_aside 1 2 3
   for n in 1 2 3; do shell "$n" 'mv last-folder right-folder; rm old-checksums'; done
-  documented 1 "${step2[@]}"
+  documented 1 restore-one-node
   start_others 2 3
   revision=$(revision_of_shop)
 
   set_aside 1 2 3
   : >"$work/last-entries"
   for n in 1 2 3; do
-    documented "$n" backup.md "Go back to the old data" 1 FOLDER "$(basename "$(<"$work/$n/root/root/right-folder")")"
-    documented "$n" backup.md "A majority is lost for good" 2
+    documented "$n" go-back-to-old-data FOLDER "$(basename "$(<"$work/$n/root/root/right-folder")")"
+    documented "$n" recover-another-survivor
     sed -n -E "s/^last entry\tterm ([0-9]+), index ([0-9]+)$/\1 \2 $n/p" "$work/out" >>"$work/last-entries"
   done
   best=$(sort -n -k 1,1 -k 2,2 "$work/last-entries" | tail -n 1 | cut -d ' ' -f 3)
   for n in 1 2 3; do [ "$n" = "$best" ] || set_aside "$n"; done
   shell "$best" 'systemctl enable --now tally'
-  for n in 1 2 3; do [ "$n" = "$best" ] || documented "$n" "${step3[@]}"; done
+  for n in 1 2 3; do [ "$n" = "$best" ] || documented "$n" start-other-nodes; done
   shell 1 'tally get shop credit'
   printed '^999$'
   [ "$(revision_of_shop)" -gt "$revision" ] || fail "the revisions have gone back"
@@ -165,7 +165,7 @@ take_backup() {
   local least
   become_admin
   least=$(last_count)
-  documented 1 backup.md "Backup and recovery" 1
+  documented 1 take-a-backup
   kept="$least $(($(last_count) + 1))"
   counting_continues
 }
