@@ -50,7 +50,7 @@ debian_packages() { # $1: tool
     javac) echo default-jdk-headless ;;
     mkfs.ext4) echo e2fsprogs ;;
     mkfs.xfs) echo xfsprogs ;;
-    fsfreeze) echo util-linux ;;
+    fsfreeze | unshare) echo util-linux ;;
     nft) echo nftables ;;
     nginx-stream) echo nginx libnginx-mod-stream ;;
     pgrep | sysctl) echo procps ;;
