@@ -41,7 +41,7 @@ func (e *Engine) noteRemovals(events []counter.Event) {
 	for i := range events {
 		switch event := &events[i]; {
 		case event.Kind == counter.Delete:
-			e.noteLoss(contributionID{Name: counter.Name{Group: event.Group, Key: event.Key}})
+			e.noteLoss(contributionID{Group: event.Group, Key: event.Key})
 		case event.Kind == counter.Decrease && event.Contributor != "" && !adds:
 			e.noteLoss(contributionID{counter.Name{Group: event.Group, Key: event.Key}, event.Contributor})
 		}
