@@ -16,7 +16,10 @@ type intendedBreak struct {
 }
 
 // intendedBreaks has the breaks by the name of the test that finds them. A release empties it.
-var intendedBreaks = map[string][]intendedBreak{}
+var intendedBreaks = map[string][]intendedBreak{
+	"TestGo":      {{"(*Client).WithdrawAll", "`WithdrawAll` takes no keys"}},
+	"TestOpenAPI": {{".sum is always present", "`RankingPage.sum` is optional"}},
+}
 
 // report fails unless the breaks that a test has found are exactly its intendedBreaks.
 func report(t *testing.T, found []string) {

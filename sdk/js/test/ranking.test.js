@@ -106,3 +106,12 @@ test('durations', () => {
   assert.deepEqual(['60s', '1m30s', '1.5h', '1500ms'].map(parseDuration), [60_000, 90_000, 5_400_000, 1500])
   for (const ttl of ['', 'none', '60', '2027-01-01T00:00:00Z', 60]) assert.throws(() => parseDuration(ttl), { reason: 'invalid_request' })
 })
+
+test('a polled part names its parent in the URL', async (t) => {
+  const node = await FakeNode.start(t, [json({ name: 'comments', prefix: 'c:1:', key: 'score', revision: 1, count: 0, entries: [] })])
+  const { promise, resolve } = Promise.withResolvers()
+  const stop = client(t, node).live([{ ranking: 'comments', prefix: 'c:1:' }], resolve, { pollInterval: 60_000 })
+  assert.equal((await promise)[0].prefix, 'c:1:')
+  stop()
+  assert.match(node.received[0].url, /^\/v1\/rankings\/comments\?prefix=c%3A1%3A&/)
+})
