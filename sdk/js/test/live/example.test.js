@@ -221,10 +221,10 @@ test('the live stream counts each of three users once, while the leader is kille
   await t.test('a viewer who closes the page leaves the count long before the ttl', async () => {
     const { data } = await admin.getGroupCounters({ groupID: 'live:sunset' })
     assert.equal(data.counters.viewers, 2)
-    await bob.close()
     const { expires } = await admin.contribution('live:sunset', 'viewers', { user: 'Bob' })
+    await bob.close() // the node then shortens that deadline
     await shows([ann], { viewers: '1', peak: '3 at the peak' })
-    assert.ok(expires === undefined || Date.now() < Date.parse(expires), 'the presence has only expired')
+    assert.ok(Date.now() < Date.parse(expires ?? ''), 'the presence has only expired')
   })
 
   await Promise.all(pages.map((page) => page.close()))
