@@ -13,6 +13,7 @@ import { WARN } from './names.js'
 import { perOwner } from './owner.js'
 import { checkCallback, checkGroup, checkKey, checkOptions } from './parameters.js'
 import { inWorkers } from './platform.js'
+import { appWith } from './identity/app.js'
 import { Session } from './session.js'
 import { consume } from './subscribe/consumer.js'
 import { Following } from './subscribe/following.js'
@@ -35,7 +36,7 @@ import { download } from './transport/download.js'
  * @param {import('../types/index.d.ts').CreateOptions} options
  */
 export function assemble(options) {
-  const session = new Session(options, download)
+  const session = new Session(options, download, options.guest ? appWith(options.storage) : undefined)
   const following = new Following(session)
   const calls = new Calls(session, following, Boolean(options.guest), batchingFor(session, options), advice)
   const polling = new Polling(session, options.pollInterval)

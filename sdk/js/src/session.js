@@ -56,8 +56,9 @@ export class Session {
   /**
    * @param {import('../types/index.d.ts').CreateOptions} options
    * @param {import('./transport/endpoints.js').Download} [download] missing in /tally.js, whose responses are small
+   * @param {import('./identity/app.js').App} [app] missing in /tally.js, and without a guest
    */
-  constructor({ endpoints, baseURL, userID, token, guest = false, storage, timeout: givenMs, attemptTimeout, watch, fetch }, download) {
+  constructor({ endpoints, baseURL, userID, token, guest = false, timeout: givenMs, attemptTimeout, watch, fetch }, download, app) {
     const timeout = givenMs === undefined ? TIMEOUT_MS : givenMs
     const strictTimeout = attemptTimeout !== undefined
     const attemptMs = strictTimeout ? attemptTimeout : ATTEMPT_MS
@@ -75,7 +76,7 @@ export class Session {
       customFetch: fetch !== undefined,
     })
     this.caller = new Caller(this.endpoints, this.clock, attemptMs, (identity) => this.#refused(identity))
-    this.credentials = this.#identify({ userID, token, guest: guest ? new Guest(this.caller, this.endpoints, timeout, storage) : undefined })
+    this.credentials = this.#identify({ userID, token, guest: guest ? new Guest(this.caller, this.endpoints, timeout, app) : undefined })
     this.#last = this.credentials.current
     this.#leavePage = followPage({
       hide: () => this.#hide(),

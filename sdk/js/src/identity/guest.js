@@ -1,7 +1,6 @@
 import { TallyError } from '../errors.js'
-import { inPage, inServerRuntime, isHidden, onPageEvent, storage, tabLocks } from '../platform.js'
+import { isHidden, onPageEvent, storage, tabLocks } from '../platform.js'
 import { Scope } from '../scope.js'
-import { withPlainKeys } from './plainkeys.js'
 import { remainingMs } from './token.js'
 
 /**
@@ -33,6 +32,7 @@ export class Guest {
   #timeoutMs
   /** The storage of the program, if it has given one. It can be asynchronous. */
   #given
+  #checkRuntime
   /** One key for each node, so that the guest survives a change of the list of nodes. */
   #keys
   /** @type {Stored | undefined} */
@@ -53,13 +53,11 @@ export class Guest {
    * @param {import('../calls/caller.js').Caller} caller
    * @param {import('../transport/endpoints.js').Endpoints} endpoints
    * @param {number} timeoutMs of calls
-   * @param {import('../../types/index.d.ts').GuestStorage} [given]
+   * @param {import('./app.js').App} [app]
    */
-  constructor(caller, endpoints, timeoutMs, given) {
-    if (given && ![given.getItem, given.setItem, given.removeItem].every((method) => typeof method === 'function')) {
-      throw new TypeError('storage needs the methods getItem, setItem and removeItem')
-    }
-    this.#given = given && withPlainKeys(given)
+  constructor(caller, endpoints, timeoutMs, app) {
+    this.#given = app?.storage
+    this.#checkRuntime = app?.checkRuntime
     this.#caller = caller
     this.#endpoints = endpoints
     this.#keys = endpoints.urls.map((url) => `${NAME} ${url}`).sort()
@@ -99,7 +97,7 @@ export class Guest {
    * @param {boolean} create waits for a new guest if there is none
    */
   async prepare(create) {
-    if (create && !inPage()) this.#checkRuntime()
+    if (create) this.#checkRuntime?.()
     this.load()
     // A read needs no guest, and a write tries again.
     if (this.#given && !this.#stored) await this.#loadGiven(this.#given).catch(() => {})
@@ -113,12 +111,6 @@ export class Guest {
   /** Gets a new token for the same guest. It sets a guest aside that all nodes refuse. */
   async renew() {
     if (this.#stored) await this.#ask(false)
-  }
-
-  /** Throws unless one guest would be one visitor here. */
-  #checkRuntime() {
-    if (inServerRuntime()) throw TallyError.refused('invalid_user', 'on a server, all visitors would be one guest; write from the browser, or connect with a token')
-    if (!this.#given && !hasStorage()) throw TallyError.refused('invalid_user', 'without a storage, each launch would be a new guest; connect with the option storage, or with a token')
   }
 
   /** @param {boolean} create */
@@ -276,14 +268,6 @@ export class Guest {
   async #saveGiven(given, text) {
     await Promise.all(this.#keys.map((key) => (text ? given.setItem(key, text) : given.removeItem(key))))
     this.#text = text
-  }
-}
-
-function hasStorage() {
-  try {
-    return Boolean(storage())
-  } catch {
-    return false
   }
 }
 
