@@ -20,8 +20,8 @@ process.on('uncaughtException', (error) => {
   process.exit(1)
 })
 
-/** @param {{rules: URL, guests?: boolean}} options */
-export async function startNodes({ rules, guests }) {
+/** @param {{rules: URL, guests?: boolean, banPrefix?: string}} options */
+export async function startNodes({ rules, guests, banPrefix }) {
   const port = await freePorts()
   const directory = mkdtempSync(path.join(os.tmpdir(), 'tally-example-'))
   const secret = randomBytes(32).toString('hex')
@@ -38,6 +38,7 @@ export async function startNodes({ rules, guests }) {
     TALLY_JWT_SECRET_FILE: path.join(directory, 'secret'),
     TALLY_GUEST_SECRET_FILE: guests ? path.join(directory, 'guest-secret') : undefined,
     TALLY_USER_RULES_FILE: fileURLToPath(rules),
+    TALLY_BAN_PREFIX: banPrefix,
     TALLY_TOKEN: sign(secret, 'operator', 'admin'),
     TALLY_TOKEN_FILE: undefined,
   }

@@ -1,4 +1,4 @@
-// The backend opens and ends streams, signs users in, books gifts, and removes hearts.
+// The backend opens and ends streams, signs users in, books gifts, and bans users.
 // For everything else the page calls Tally.
 
 import { timingSafeEqual } from 'node:crypto'
@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { sign, signature } from '../token.js'
 import { ANSWERS, GIFTS, STREAMS, walletOf } from './page/catalog.js'
 
+export const BAN_PREFIX = 'ban:'
 const WELCOME_COINS = 300
 const WELCOME_TIMEOUT_MS = 300_000
 const SIGN_IN_WAIT_MS = 1000
@@ -37,14 +38,25 @@ export function endStream(tally, stream) {
 }
 
 /**
- * Removes a user's hearts from all streams, including ended ones. Their paid gifts stay.
+ * Bans a user for a day, and removes their hearts from all streams, including ended ones. Their paid
+ * gifts stay. The ban comes first, so that no new heart follows the removal.
  *
  * @param {import('../../sdk/js/types/index.d.ts').Chat} tally with the token of a service
  * @param {string} user
- * @returns {Promise<number>} the number of streams that had some
+ * @returns {Promise<number>} the number of streams that had hearts of the user
  */
-export function removeHearts(tally, user) {
+export async function ban(tally, user) {
+  await tally.set(BAN_PREFIX + user, 'banned', 1, { ttl: '24h' })
   return tally.withdrawAll(user, { key: 'hearts' })
+}
+
+/**
+ * @param {import('../../sdk/js/types/index.d.ts').Chat} tally with the token of a service
+ * @param {string} user
+ * @returns {Promise<boolean>} whether the user was banned
+ */
+export function liftBan(tally, user) {
+  return tally.delete(BAN_PREFIX + user, 'banned')
 }
 
 /**
@@ -94,13 +106,15 @@ async function payGift(tally, { id, user, stream, gift }) {
   const value = GIFTS.get(gift)
   try {
     await tally.batch([
-      { op: 'require', group: stream, key: 'open', min: 1 }, // rules apply only to users
+      { op: 'require', group: stream, key: 'open', min: 1 }, // rules and bans apply only to users
+      { op: 'require', group: BAN_PREFIX + user, key: 'banned', max: 0 },
       { op: 'decrease', group: walletOf(user), key: 'coins', value, min: 0 },
       { op: 'increase', group: stream, key: gift },
       { op: 'increaseContribution', group: stream, key: 'gifts', user, value },
     ], { once: { id: `gift:${id}`, group: walletOf(user), ttl: '24h' } })
   } catch (/** @type {any} */ error) {
     if (error.reason === 'out_of_bounds') throw new RangeError('You have too few coins.', { cause: error })
+    if (error.reason === 'condition_failed' && error.key === 'banned') throw new RangeError('You are banned, so your gift was not sent.', { cause: error })
     if (error.reason === 'condition_failed') throw new RangeError('The stream has ended, so your gift was not sent.', { cause: error })
     ignoreRepeat(error)
   }

@@ -7,7 +7,7 @@ import { startNodes } from '../nodes.js'
 import { site } from '../site.js'
 import { sign } from '../token.js'
 import { simulate } from './audience.js'
-import { backend, endStream, openStream, removeHearts } from './backend.js'
+import { BAN_PREFIX, backend, ban, endStream, liftBan, openStream } from './backend.js'
 import { keepChart } from './chart.js'
 import { STREAMS } from './page/catalog.js'
 import { reportOf } from './report.js'
@@ -18,7 +18,7 @@ if (options.help) {
   process.exit()
 }
 
-const nodes = await startNodes({ rules: new URL('rules.yaml', import.meta.url) })
+const nodes = await startNodes({ rules: new URL('rules.yaml', import.meta.url), banPrefix: BAN_PREFIX })
 const { endpoints, secret } = nodes
 
 const tally = connect(endpoints, { token: sign(secret, 'backend', 'service') })
@@ -39,7 +39,7 @@ ${nodes.adminToken}
 Open http://127.0.0.1:${/** @type {import('node:net').AddressInfo} */ (server.address()).port}/ in a few windows.
 Enter kills the leader, and Ctrl-C ends everything.
 Commands: "end" ends the streams and prints the hosts' reports, "open" reopens them,
-and "remove NAME" removes a user's hearts.`)
+"ban NAME" bans a user and removes their hearts, and "unban NAME" lifts the ban.`)
 
 await nodes.killLeaderAtEnter(new Map([
   ['end', async () => {
@@ -47,6 +47,7 @@ await nodes.killLeaderAtEnter(new Map([
     const reports = await Promise.all([...STREAMS.keys()].map((stream) => reportOf(tally, stream, opened)))
     return [...reports, 'The streams have ended.'].join('\n\n')
   }],
-  ['remove', async (/** @type {string} */ user) => (user ? `Streams that had hearts of ${user}: ${await removeHearts(tally, user)}` : 'Type a name after remove.')],
+  ['ban', async (/** @type {string} */ user) => (user ? `Banned for a day. Streams that had hearts of ${user}: ${await ban(tally, user)}` : 'Type a name after ban.')],
+  ['unban', async (/** @type {string} */ user) => (await liftBan(tally, user) ? `The ban of ${user} is lifted.` : 'Type the name of a banned user after unban.')],
   ['open', () => openAll().then(() => 'The streams are open.')],
 ]))

@@ -19,7 +19,7 @@ export function sendHearts(tally, stream) {
       save()
       await tally.increaseContribution(stream, 'hearts').catch((error) => {
         if (!error.definite) return void (doubted = true) // the client still sends it
-        notices.showBriefly('heart', error, error.reason === 'group_closed' ? 'The stream has ended, so your heart was not counted.' : 'Your heart was not saved.')
+        notices.showBriefly('heart', error, notices.whyNotCounted('heart', error) ?? 'Your heart was not saved.')
       })
       calls--
       save()

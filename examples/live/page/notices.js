@@ -50,3 +50,14 @@ function draw() {
   const element = /** @type {HTMLElement} */ (document.querySelector('#problem'))
   element.textContent = [...notices.values()].map(({ text }) => text).join(' ')
 }
+
+/**
+ * Explains a refusal that another try would not overcome. It returns undefined for other errors.
+ *
+ * @param {string} subject such as "heart"
+ * @param {{reason?: string}} error
+ */
+export function whyNotCounted(subject, { reason }) {
+  if (reason === 'group_closed') return `The stream has ended, so your ${subject} was not counted.`
+  return reason === 'banned' ? `You are banned, so your ${subject} was not counted.` : undefined
+}

@@ -184,8 +184,7 @@ export function showLike(like) {
  */
 function reportTakenBack(subject, before, { pending, error }) {
   if (!before?.pending || pending || !error) return
-  const ended = error.reason === 'group_closed'
-  notices.showBriefly(subject, error, ended ? `The stream has ended, so your ${subject} was not counted.` : `Your ${subject} was not saved, and has been taken back. Please try again.`)
+  notices.showBriefly(subject, error, notices.whyNotCounted(subject, error) ?? `Your ${subject} was not saved, and has been taken back. Please try again.`)
 }
 
 /** @param {number | bigint} [coins] */

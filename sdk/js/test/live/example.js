@@ -47,13 +47,13 @@ export async function startExample(name, ...options) {
     /**
      * Returns the output of a command of the live example.
      *
-     * @param {'end' | 'open' | `remove ${string}`} command
+     * @param {'end' | 'open' | `ban ${string}` | `unban ${string}`} command
      */
     async type(command) {
       child.stdin.write(`${command}\n`)
       /** @type {string[]} */
       const output = []
-      await printed(/^(The s|S)treams /, output)
+      await printed(/^(The streams|The ban|Banned) /, output)
       return output.join('\n')
     },
     /** Suspends the nodes, which must all be running, and returns the function that resumes them. */

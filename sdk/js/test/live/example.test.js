@@ -213,9 +213,15 @@ test('the live stream counts each of three users once, while the leader is kille
   for (const name of ['علی\u200cرضا', '👩\u200d🚀']) assert.equal((await post('sign-in', { name })).status, 200)
   assert.match(await (await post('sign-in', { name: 'A\u202enn' })).text(), /control characters/)
 
-  await t.test('a moderator removes the hearts of one user, whose gifts stay', async () => {
-    assert.match(await example.type('remove Ann'), /hearts of Ann: 1$/)
+  await t.test('a moderator bans a user, whose hearts go and whose gifts stay', async () => {
+    assert.match(await example.type('ban Ann'), /hearts of Ann: 1$/)
+    await ann.locator('#love').click()
+    await ann.getByText('You are banned, so your heart was not counted.').waitFor()
+    await Promise.all([click(ann, 'Star'), ann.getByText('You are banned, so your gift was not sent.').waitFor()])
     await shows([ann, bob], { hearts: '25', givers: numbers.givers, poll: numbers.poll })
+    await shows([bob], { viewers: '1' })
+    assert.match(await example.type('unban Ann'), /is lifted\.$/)
+    await shows([bob], { viewers: '2' })
   })
 
   await t.test('a viewer who closes the page leaves the count long before the ttl', async () => {

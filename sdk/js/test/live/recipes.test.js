@@ -47,6 +47,7 @@ async function prepare(t, recipe) {
     TALLY_IDENTITY: 'jwt',
     TALLY_JWT_SECRET_FILE: file('secret', SECRET),
     TALLY_TOKEN: sign(SECRET, 'operator', 'admin'),
+    ...(codeOf(recipe, 'sh').join('').includes('--ban-prefix ban:') && { TALLY_BAN_PREFIX: 'ban:' }),
     ...(rules && { TALLY_USER_RULES_FILE: file('rules.yaml', rules) }),
     ...(rules.includes('guests') && { TALLY_GUEST_SECRET_FILE: file('guest-secret', `${SECRET}, for guests`) }),
   })
@@ -134,8 +135,8 @@ for (const [name, recipe] of [...recipes, ...leaderboards, /** @type {const} */ 
 test('a room that is still open', needsCluster, async (t) => {
   const setting = await prepare(t, room)
   const recipe = room.slice(0, room.findIndex(({ headings }) => headings[3] === 'Ban a viewer'))
-  const { send, openRoom, startBattle, stopBattle, cheer, rose, boardsAt, watch } =
-    await run(setting, recipe, '{ send, openRoom, startBattle, stopBattle, cheer, rose, boardsAt, watch }')
+  const { send, openRoom, startBattle, stopBattle, cheer, giftOperations, rose, boardsAt, watch } =
+    await run(setting, recipe, '{ send, openRoom, startBattle, stopBattle, cheer, giftOperations, rose, boardsAt, watch }')
 
   await t.test('a viewer who leaves and returns is one unique viewer', async () => {
     /** @type {Record<string, number>} */
@@ -155,6 +156,13 @@ test('a room that is still open', needsCluster, async (t) => {
     await openRoom('room:2')
     await until(() => shown?.unique === 1)
     leave()
+  })
+
+  await t.test('a banned user sends no gifts', async () => {
+    await send([{ op: 'set', group: 'wallet:eve', counters: { coins: 99 } }, { op: 'set', group: 'ban:eve', counters: { banned: 1 } }])
+    assert.equal(await send(giftOperations({ ...rose, user: 'eve' })), 'condition_failed')
+    await send([{ op: 'set', group: 'ban:eve', counters: { banned: 0 } }])
+    assert.equal(await send(giftOperations({ ...rose, user: 'eve' })), 'done')
   })
 
   await t.test('an end that overtakes its start is final', async () => {
