@@ -241,6 +241,31 @@ func TestBannedUserStillReadsAndWatches(t *testing.T) {
 	})
 }
 
+func TestPresenceOfABannedUserEndsWithinItsTTL(t *testing.T) {
+	onForum(t, 3, nil, func(t *testing.T, s site) {
+		enter := func(user, want string) {
+			t.Helper()
+			messages := make(chan clustertest.Message, 100)
+			header := map[string]string{"Authorization": "Bearer " + s.tokenOf(user)}
+			go s.node.StreamQuery(header, "/v1/query", reads(`{"group":"post:1","present":"viewers"}`), func(m clustertest.Message) bool { messages <- m; return true })
+			wantMessage(t, messages, "", want)
+		}
+		enter("ann", `"ttl"`)
+		enter("bob", `"ttl"`)
+		s.ban("cy")
+		enter("cy", `"code":"banned"`)
+		s.wantCounters("post:1", map[string]int64{"viewers": 2})
+
+		s.ban("ann")
+		time.Sleep(3*time.Second + 200*time.Millisecond) // the ttl, and a step of expiry
+		s.wantCounters("post:1", map[string]int64{"viewers": 1})
+
+		s.admin("DELETE", "/v1/groups?prefix=ban:", "")
+		time.Sleep(time.Second)
+		s.wantCounters("post:1", map[string]int64{"viewers": 3})
+	})
+}
+
 func TestRetryKeepsItsResultAcrossABan(t *testing.T) {
 	onForum(t, 3, nil, func(t *testing.T, s site) {
 		s.clap("ann", "Idempotency-Key", "early").has(200, 1)

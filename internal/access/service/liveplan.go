@@ -81,7 +81,7 @@ func (s *Service) permitPresence(c *Caller, p *query.Part) (*live.Renewal, *coun
 	if err := s.check(c, &m, &usage); err != nil {
 		return nil, err
 	}
-	o := &live.Renewal{Operation: m.Operations[0]}
+	o := &live.Renewal{Operation: m.Operations[0], Ban: s.banOf(c)}
 	if gates := usage.Gates(); gates != nil { // one counter has one rule
 		o.Gate = gates[0].Gate
 	}

@@ -22,6 +22,9 @@ type precondition interface {
 
 // preconditions returns those of the renewal. The first that fails refuses it.
 func (r *Renewal) preconditions() (all []precondition) {
+	if r.Ban != "" {
+		all = append(all, r.Ban)
+	}
 	if r.Gate != (counter.Gate{}) {
 		all = append(all, r.Gate)
 	}

@@ -38,6 +38,9 @@ type Renewal struct {
 	counter.Operation
 	// Gate must be open for the write, unless it is the zero value.
 	Gate counter.Gate
+	// Ban must not hold for the write, unless it is "". Only the node checks it, because a precondition in
+	// the log would take one entry for each viewer. A renewal that slips through still expires.
+	Ban counter.Ban
 }
 
 // A lease is a contribution that the node renews. All fields after written are guarded by
