@@ -52,6 +52,7 @@ class Outcomes(ClientTest):
             ([NO_LEADER, FORBIDDEN], "Refused forbidden"),
             ([NO_LEADER], "Refused no_leader"),
             ([LOST, OUT_OF_BOUNDS], "Refused out_of_bounds"),
+            ([LOST, problem("banned", 403, revision=7)], "Refused banned"),
             ([LOST, FORBIDDEN, SUCCESS], 1),
             ([LOST, FORBIDDEN], unknown),
             ([PROXY, NO_LEADER], unknown),
