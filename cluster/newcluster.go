@@ -49,6 +49,8 @@ type Beginning struct {
 	Replaces []string // the result of ResolvePurpose
 	// SkipCheck lets the node serve at its first start even if it hears another cluster.
 	SkipCheck bool
+	// ClockError is added to the machine's clock. Only tests set it.
+	ClockError time.Duration
 }
 
 // BeginCluster writes the data of a new cluster with one member, the owner of the store. The state
@@ -65,7 +67,7 @@ func BeginCluster(store *storage.Store, machine *fsm.Machine, beginning Beginnin
 	}
 	member := fsm.Member{ID: identity.NodeID, Incarnation: identity.Incarnation}
 	identity.ClusterID = olddata.NewID()
-	index, term := machine.BeginCluster(identity.ClusterID, member, time.Now())
+	index, term := machine.BeginCluster(identity.ClusterID, member, time.Now().Add(beginning.ClockError))
 	level, _ := machine.ActiveLevel()
 	identity.Level = uint8(level)
 	identity.Incarnations = map[string]string{member.ID: member.Incarnation}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"tally/cluster/internal/lifecycle"
 )
@@ -14,9 +13,9 @@ import (
 // of the nodes' records.
 type book struct {
 	// By cluster:
-	declared [32][]string  // the row "replaces" that its command has printed
-	began    [32]time.Time // by the clock that its command has read
-	founder  [32]string    // the incarnation of its restored or recovered node
+	declared [32][]string // the row "replaces" that its command has printed
+	began    [32]uint64   // its first index, which is the time by the clock that its command has read
+	founder  [32]string   // the incarnation of its restored or recovered node
 	served   [32]bool
 
 	// By machine, for the data that it has now:
@@ -40,14 +39,14 @@ func (b *book) names(cluster, old int) bool { return slices.Contains(b.declared[
 
 // replaces reports whether the command of a cluster has named another one, or the same one as an earlier command.
 func (b *book) replaces(cluster, old int) bool {
-	return b.names(cluster, old) || !b.names(old, cluster) && overlap(b.declared[cluster], b.declared[old]) && b.began[cluster].After(b.began[old])
+	return b.names(cluster, old) || !b.names(old, cluster) && overlap(b.declared[cluster], b.declared[old]) && b.began[cluster] > b.began[old]
 }
 
 // noteCommand checks that the newest cluster replaces exactly the typed IDs. Without IDs, it must replace the
 // cluster that has run here last, and none that has no data here.
-func (w *world) noteCommand(i int, typed lifecycle.Purpose, replaces []string) {
+func (w *world) noteCommand(i int, typed lifecycle.Purpose, replaces []string, began uint64) {
 	b, m := &w.book, &w.machines[i]
-	b.declared[w.clusters], b.began[w.clusters], b.founder[w.clusters] = replaces, w.now.Add(-w.behind), m.incarnation
+	b.declared[w.clusters], b.began[w.clusters], b.founder[w.clusters] = replaces, began, m.incarnation
 	isRight := slices.Equal(replaces, typed.IDs)
 	if typed.Replace && len(typed.IDs) == 0 {
 		isRight = slices.Contains(replaces, m.residents()[0].ID) && !slices.ContainsFunc(replaces, func(id string) bool {

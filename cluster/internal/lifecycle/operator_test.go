@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/cluster/internal/lifecycle"
+	"tally/fsm"
 )
 
 // This file has the commands and procedures of the manual, as the operator of a world runs them.
@@ -67,9 +68,13 @@ func (w *world) recover(i int, typed lifecycle.Purpose) {
 	}
 	w.clusters++
 	w.newIncarnation(m)
-	w.noteCommand(i, typed, replaces)
+	index := uint64(w.now.Add(-w.behind).UnixMicro())
+	if index <= m.index { // as in fsm.Machine.BeginCluster
+		index = (m.index/fsm.LogStartInterval+1)*fsm.LogStartInterval + index%fsm.LogStartInterval
+	}
+	w.noteCommand(i, typed, replaces, index)
 	m.record, m.raftLog = &lifecycle.Record{Replaces: replaces, Exact: len(replaces) > 0 && w.bug != siblingsContinue}, raftLog{
-		cluster: w.clusters, index: uint64(w.now.Add(-w.behind).UnixMicro()), known: []string{m.id}, admitted: []string{m.incarnation},
+		cluster: w.clusters, index: index, known: []string{m.id}, admitted: []string{m.incarnation},
 		servers: []raft.Server{{ID: raft.ServerID(m.id), Address: raft.ServerAddress(m.id)}},
 	}
 	w.start(i)

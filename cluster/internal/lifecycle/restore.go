@@ -164,7 +164,7 @@ func (d *decision) explainStop(stop message.Stop) (counter.Reason, string) {
 		return counter.ReasonOldCluster, fmt.Sprintf(`%s was restored or recovered, and will not serve, because %s at %s was running in cluster %s at its first start; `+
 			`if that cluster serves and you want to keep it, stop %[1]s and run "tally set-aside" for it; `+
 			`to replace that cluster, or if you have restored several nodes and none serves, stop the old nodes and run "tally set-aside" for each, then stop %[1]s, run %[5]s for it, and start all nodes; `+
-			`if that cluster is unrelated, and this machine was one of its members, remove that member with "tally remove", then stop %[1]s, run %[6]s for it, and start it`,
+			`if that cluster is unrelated, and this machine was one of its members, remove that member with "tally remove", wait 30 seconds for its last calls, then stop %[1]s, run %[6]s for it, and start it`,
 			d.ID, stop.Node, stop.Address, stop.Cluster, recovery(stop.Cluster), recovery())
 	}
 	return counter.ReasonReplaced, fmt.Sprintf(`%s serves no clients, because a restore or recovery has replaced its cluster with cluster %s of %s at %s; `+

@@ -45,7 +45,7 @@ func allEvents() (l eventList) {
 	return l
 }
 
-// addCommands adds what the operator can type on a machine, with the right flag or a wrong one. FIRST is the ID
+// addCommands adds what the operator can type on a machine, with the right flag or a wrong one. A is the ID
 // of the first cluster, from which the backup comes, and OWN that of the machine's data.
 func (l *eventList) addCommands(i int) {
 	name := fmt.Sprint(" n", i+1)
@@ -56,10 +56,10 @@ func (l *eventList) addCommands(i int) {
 	l.add("start"+name, isFree, func(w *world) { w.start(i) })
 	l.add("set aside"+name, hasData, func(w *world) { w.setAside(i) })
 	l.add("restore"+name+" --replace", isFree, func(w *world) { w.restore(i, asReplace) })
-	l.add("restore"+name+" --replace=FIRST", isFree, func(w *world) { w.restore(i, naming(short(production))) })
+	l.add("restore"+name+" --replace=A", isFree, func(w *world) { w.restore(i, naming(short(production))) })
 	isLater := func(w *world) bool { return hasData(w) && w.machines[i].cluster != production }
 	l.add("restore"+name+" --replace=OWN", isLater, func(w *world) { w.restore(i, naming(short(w.machines[i].cluster))) })
-	l.add("recover"+name+" --replace=FIRST", isLater, func(w *world) { w.recover(i, naming(short(production))) })
+	l.add("recover"+name+" --replace=A", isLater, func(w *world) { w.recover(i, naming(short(production))) })
 	l.add("restore"+name+" --copy", isFree, func(w *world) { w.restore(i, asCopy) })
 	l.add("recover"+name+" --replace", hasData, func(w *world) { w.recover(i, asReplace) })
 	l.add("recover"+name+" --copy", func(w *world) bool { return hasData(w) && w.machines[i].listed == nil }, func(w *world) { w.recover(i, asCopy) })
@@ -104,12 +104,9 @@ func (l *eventList) addMoves() {
 		w.start(n4)
 	})
 	for _, layout := range layouts {
-		l.add("n4 gets --"+layout, func(w *world) bool { return isApart(w) && !w.machines[n4].isHome }, func(w *world) {
-			w.configure(n4, layout, addresses[0], addresses[1], addresses[n4])
-			if w.machines[n4].cluster != 0 {
-				w.start(n4)
-			}
-		})
+		name, configure := "n4 gets --"+layout+" n1 n2 n4", func(w *world) { w.configure(n4, layout, addresses[0], addresses[1], addresses[n4]) }
+		l.add(name, func(w *world) bool { return isApart(w) && !w.machines[n4].isHome && !isTest(w) }, configure)
+		l.add(name+" and restarts", isTest, func(w *world) { configure(w); w.start(n4) })
 	}
 }
 
@@ -132,11 +129,11 @@ const (
 	partition        = "isolate n1, restore n1 --replace, wait"
 	restoredEarlier  = "set aside n2, set aside n3, restore n1 --replace, start n2, start n3, wait"
 	recoveredEarlier = "set aside n2, set aside n3, recover n1 --replace, start n2, start n3, wait, wait"
-	olderBackup      = recoveredEarlier + ", stop n2, stop n3, new disk n1, restore n1 --replace=FIRST, wait, start n2"
-	wrongClock       = recoveredEarlier + ", the clock is behind, stop n2, stop n3, new disk n1, restore n1 --replace=FIRST, wait, start n2"
+	olderBackup      = recoveredEarlier + ", stop n2, stop n3, new disk n1, restore n1 --replace=A, wait, start n2"
+	wrongClock       = recoveredEarlier + ", the clock is behind, stop n2, stop n3, new disk n1, restore n1 --replace=A, wait, start n2"
 	staging          = "restore n4 --copy, wait"
 	trial            = "start n4, wait"
-	mistakenTest     = "restore n4 --replace=FIRST, wait"
+	mistakenTest     = "restore n4 --replace=A, wait"
 	outdated         = "replace n3 with n4, restore n3 --copy, wait"
 	stepThree        = outdated + ", set aside n2, set aside n4, restore n1 --replace"
 	allDisksLost     = "new disk n1, new disk n2, new disk n3, start n2, start n3"
@@ -154,6 +151,7 @@ const calmAfter = 3 + 1 + 1 + 1
 
 type search struct {
 	events   []event
+	order    order
 	repaired map[string]bool
 	visited  int
 }
@@ -161,6 +159,7 @@ type search struct {
 // arrange returns the world after a list of events.
 func (s *search) arrange(layout, events string, planted bug) world {
 	w := newWorld(layout, planted)
+	w.order = s.order
 	for name := range strings.SplitSeq(events, ", ") {
 		at := slices.IndexFunc(s.events, func(e event) bool { return e.name == name })
 		if name != "" && (at < 0 || !s.events[at].apply(&w)) {
@@ -229,14 +228,16 @@ func newSearch() *search { return &search{events: allEvents(), repaired: map[str
 // operator has declared, and after each event that an operator can repair the cluster.
 func TestSearch(t *testing.T) {
 	for i, situation := range situations {
-		for k, layout := range layouts {
-			t.Run(layout+"/"+situation, func(t *testing.T) {
+		variants := len(layouts) * len(orders)
+		for k := range variants {
+			layout, order := layouts[k%len(layouts)], orders[k/len(layouts)]
+			t.Run(fmt.Sprint(layout, "/", order, "/", situation), func(t *testing.T) {
 				t.Parallel()
 				events, s := *depth, newSearch()
-				if events == 0 {
+				if s.order = order; events == 0 {
 					events = need.ByTier(1, 2)
 				}
-				if events > 1 && i%len(layouts) != k { // one layout goes deeper than the others
+				if i%variants != k && (events > 1 || i%len(orders) != k/len(layouts)) { // some variants go deeper than the others
 					events--
 				}
 				if problem := s.run(layout, situation, noBug, events); problem != "" {
@@ -250,7 +251,7 @@ func TestSearch(t *testing.T) {
 
 // Only the deepest search reaches the sequence that needs all of calmAfter.
 func TestSlowestReplacement(t *testing.T) {
-	const events = "restore n4 --replace=FIRST, crash before a save n4, n3 moves to the cluster of n4"
+	const events = "restore n4 --replace=A, crash before a save n4, n3 moves to the cluster of n4"
 	for _, layout := range layouts {
 		if problem := newSearch().run(layout, events, noBug, 0); problem != "" {
 			t.Errorf("%s: %s", layout, problem)

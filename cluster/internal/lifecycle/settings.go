@@ -46,9 +46,10 @@ func (d *decision) checkNewAddresses() error {
 	return nil
 }
 
-// isUnrelated reports whether an answer comes from another cluster that this one does not replace.
+// isUnrelated reports whether an answer comes from another cluster that this one does not replace. Of two
+// siblings, one stops anyway.
 func (d *decision) isUnrelated(a Answer) bool {
-	return d.isForeign(a.Hello) && !d.next.Replaces(a.Hello.ClusterID) && d.compareSibling(a.Hello) <= 0
+	return d.isForeign(a.Hello) && !d.next.Replaces(a.Hello.ClusterID) && d.compareSibling(a.Hello) == 0
 }
 
 // hasAsked reports whether the round is complete, and has covered these addresses.

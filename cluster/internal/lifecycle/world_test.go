@@ -52,6 +52,16 @@ const (
 	afterSave
 )
 
+// order says what a node hears first in a round.
+type order string
+
+const (
+	callsFirst   order = "calls first"
+	answersFirst order = "answers first"
+)
+
+var orders = []order{callsFirst, answersFirst}
+
 type machine struct {
 	disk
 	layout, address string
@@ -66,15 +76,17 @@ type machine struct {
 }
 
 type world struct {
-	machines [machineCount]machine
-	cut      [machineCount]machineSet
-	now      time.Time
-	layout   string        // of production
-	behind   time.Duration // the error of the clock that restores and recoveries read
-	clusters int
-	serial   int
-	bug      bug
-	book     book
+	machines  [machineCount]machine
+	cut       [machineCount]machineSet
+	now       time.Time
+	layout    string        // of production
+	behind    time.Duration // the error of the clock that restores and recoveries read
+	order     order
+	favourite int // the machine that wins an election if it can
+	clusters  int
+	serial    int
+	bug       bug
+	book      book
 }
 
 var (
@@ -236,7 +248,8 @@ func (w *world) elect() {
 	for i := range w.machines {
 		w.machines[i].leader = -1
 	}
-	for i := range w.machines {
+	for turn := range w.machines {
+		i := (w.favourite + turn) % machineCount
 		m := &w.machines[i]
 		wins := m.running && m.leader < 0 && 2*w.count(i) > len(m.servers)
 		for k := range w.machines {
@@ -341,13 +354,10 @@ func (w *world) status(i int, address string) lifecycle.Answer {
 // round does what members.Life does: it decides after each call and each answer, and then once more to act.
 func (w *world) round(i int) {
 	m, f := &w.machines[i], w.facts(i)
-	for _, call := range m.calls {
-		f.Calls = []lifecycle.Answer{call}
-		if _, goesOn := w.decide(i, f); !goesOn {
-			return
-		}
+	if w.order != answersFirst && !w.hearCalls(i, f) {
+		return
 	}
-	f.Asked, f.Calls, m.calls = lifecycle.Probes(m.state, f), nil, nil
+	f.Asked = lifecycle.Probes(m.state, f)
 	for _, address := range f.Asked.Status {
 		f.Statuses = append(f.Statuses, w.status(i, address))
 		if _, goesOn := w.decide(i, f); !goesOn {
@@ -364,6 +374,9 @@ func (w *world) round(i int) {
 			return
 		}
 	}
+	if !w.hearCalls(i, f) {
+		return
+	}
 	f.Complete = true
 	action, _ := w.decide(i, f)
 	outcome := lifecycle.Outcome{Kind: action.Kind, Via: action.Via}
@@ -378,6 +391,19 @@ func (w *world) round(i int) {
 	f = w.facts(i)
 	f.Outcome = &outcome
 	w.decide(i, f)
+}
+
+// hearCalls decides after each call that has arrived, and reports whether the process has survived that.
+func (w *world) hearCalls(i int, f lifecycle.Facts) (goesOn bool) {
+	calls := w.machines[i].calls
+	w.machines[i].calls = nil
+	for _, call := range calls {
+		f.Calls = []lifecycle.Answer{call}
+		if _, goesOn := w.decide(i, f); !goesOn {
+			return false
+		}
+	}
+	return true
 }
 
 // decide makes one decision, and reports whether the process has survived it.
@@ -444,6 +470,9 @@ func (w *world) admit(i int, via string) error {
 		return counter.Errorf(counter.NoLeader, "no leader")
 	}
 	leader := &w.machines[at]
+	if m.layout == "peers" && leader.layout != "peers" {
+		return counter.Errorf(counter.InvalidRequest, "the leader runs without --peers")
+	}
 	w.noteJoin(i, leader.cluster)
 	if old := leader.memberAt(m.address); !slices.Contains(leader.admitted, m.incarnation) {
 		if old >= 0 && (m.layout != "peers" || !w.remove(at, old)) {

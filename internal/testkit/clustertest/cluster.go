@@ -40,6 +40,9 @@ type Options struct {
 
 // Cluster is a set of nodes, their network, and their log output.
 type Cluster struct {
+	// CommandClockError is the error of the clock that restores and recoveries read.
+	CommandClockError time.Duration
+
 	t       *testing.T
 	options Options
 	network *pipenet.Network

@@ -249,7 +249,7 @@ func (n *Node) beginCluster(id string, machine *fsm.Machine, purpose cluster.Pur
 	if err != nil {
 		return err
 	}
-	err = errors.Join(cluster.BeginCluster(store, machine, cluster.Beginning{Replaces: replaces}), store.Close())
+	err = errors.Join(cluster.BeginCluster(store, machine, cluster.Beginning{Replaces: replaces, ClockError: n.cluster.CommandClockError}), store.Close())
 	disk.Kill()
 	disk.Old = old.Old
 	n.PutBack(disk)

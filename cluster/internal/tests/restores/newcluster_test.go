@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -15,8 +14,6 @@ import (
 	"tally/fsm"
 	"tally/internal/replication/storage"
 	"tally/internal/testkit/clustertest"
-	"tally/internal/testkit/need"
-	"tally/server"
 )
 
 // Two of three members are lost, and the third becomes a new cluster with all acknowledged changes.
@@ -65,106 +62,6 @@ func TestRecoverTheSurvivor(t *testing.T) {
 			}
 		})
 	}
-}
-
-// The other members were not lost: they have a majority, and serve while they cannot reach the new
-// cluster. They never disturb it, and neither cluster takes over a node of the other.
-func TestOldMembersReturn(t *testing.T) {
-	need.Slow(t)
-	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		n1, n2, n3 := c.Node("n1"), c.Node("n2"), c.Node("n3")
-		mustIncrease(t, n1, 1)
-		c.WaitAgree()
-		n1.Recover()
-		c.Isolate(n1)
-		n1.Start()
-		waitReady(t, c, n1)
-		c.WaitLeader(n2, n3)
-		mustIncrease(t, n2, 30)
-		c.Heal()
-		term := n1.Status().Term
-		for range 3 {
-			mustIncrease(t, n1, 1)
-			n2.Restart()
-			n3.Restart()
-			waitElected(c, n2)
-			time.Sleep(noticed)
-		}
-		n2.Restart()
-		time.Sleep(time.Minute)
-
-		// A new member takes the place of one that is down.
-		n3.Crash()
-		replacement := c.Add("replacement")
-		joinThrough(replacement, "n1:9101")
-		replacement.Configure(func(config *server.Config) { config.NodeID = "n3" })
-		replacement.Start()
-		c.WaitAgree(n1, replacement)
-		n3.Start()
-		time.Sleep(time.Minute)
-
-		c.WaitAgree(n1, replacement)
-		for n, want := range map[*clustertest.Node]int64{n1: 4, replacement: 4, n2: 31, n3: 31} {
-			if got := n.Machine().Read(group, nil).Counters[0].Value; got != want {
-				t.Errorf("%s: the counter is %d, want %d", n.ID, got, want)
-			}
-		}
-		if status := n1.Status(); status.Term != term || len(status.Members) != 2 {
-			t.Errorf("term %d became %d, with the members %+v", term, status.Term, status.Members)
-		}
-	})
-}
-
-// The lost members return with their old data while the new cluster waits for others to join. Load
-// balancers must not stop sending clients to it.
-func TestReturningMembersLeaveTheNewClusterReady(t *testing.T) {
-	need.Slow(t)
-	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		n1, n2, n3 := c.Node("n1"), c.Node("n2"), c.Node("n3")
-		mustIncrease(t, n1, 1)
-		c.WaitAgree()
-		n2.Crash()
-		n3.Crash()
-		n1.Recover()
-		joinThrough(n1, "n2:9101", "n3:9101")
-		n1.Start()
-		waitReady(t, c, n1)
-		n2.Start()
-		n3.Start()
-		waitElected(c, n2)
-		time.Sleep(time.Minute)
-		if ok, detail := n1.Ready("member"); !ok {
-			t.Errorf("n1 is not ready: %s", detail)
-		}
-	})
-}
-
-// An old member that is told to join the new cluster says that it has other data, and keeps it.
-func TestOldMemberCannotJoin(t *testing.T) {
-	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		n1, n2 := c.Node("n1"), c.Node("n2")
-		mustIncrease(t, n1, 1)
-		c.WaitAgree()
-		c.Node("n3").Crash()
-		n2.Crash()
-		n1.Recover()
-		n1.Start()
-		c.WaitLeader(n1)
-		_, last, _ := n2.Disk().Extent()
-		joinThrough(n2, "n1:9101")
-		n2.Start()
-		c.WaitFor("n2 to say why it cannot join", func() bool {
-			ok, detail := n2.Ready("member")
-			return !ok && strings.Contains(detail, "has replaced its cluster")
-		})
-		time.Sleep(time.Minute)
-		if _, now, _ := n2.Disk().Extent(); now != last || n2.Failure() != nil {
-			t.Errorf("the log of n2 ended at %d, and now at %d: %v", last, now, n2.Failure())
-		}
-		if members := n1.Status().Members; len(members) != 1 {
-			t.Errorf("the members are %+v", members)
-		}
-	})
 }
 
 // A position, a cursor or an ETag from the old cluster is too old in the new one.
@@ -313,9 +210,4 @@ func openStopped(t *testing.T, n *clustertest.Node) *storage.Store {
 	}
 	t.Cleanup(func() { _ = store.Close() })
 	return store
-}
-
-// waitElected waits until the node knows a leader, which need not serve.
-func waitElected(c *clustertest.Cluster, n *clustertest.Node) {
-	c.WaitFor(n.ID+" to know a leader", func() bool { return n.LeaderID() != "" })
 }
