@@ -129,9 +129,11 @@ func (d *decision) meet(a Answer) {
 	}
 }
 
-// isSibling reports whether another cluster was declared to replace the same one as this cluster.
+// isSibling reports whether another cluster was declared to replace the same one as this cluster, and neither
+// of the two names the other.
 func (d *decision) isSibling(other peer.Hello) bool {
-	return !d.next.names(other.ClusterID) && slices.ContainsFunc(strings.Split(other.Claim.Replaces, ","), d.next.names)
+	replaces := strings.Split(other.Claim.Replaces, ",")
+	return slices.ContainsFunc(replaces, d.next.names) && !d.next.names(other.ClusterID) && !slices.Contains(replaces, Short(d.ClusterID))
 }
 
 // compareSibling returns -1 if this cluster has begun before a sibling, 1 if after it, and otherwise 0. A
