@@ -84,6 +84,8 @@ func TestRemovedViewerIsRenewed(t *testing.T) {
 		"by an expiry":        {[]counter.Event{ofAnother, withdrawal}, 1},
 		"beside an expiry":    {[]counter.Event{{Kind: counter.Delete, Group: "old", Expired: true}, withdrawal}, 1},
 		"by the user":         {[]counter.Event{byUser}, 1},
+		"beside a like":       {[]counter.Event{withdrawal, {Kind: counter.Increase, Group: "room", Key: "likes", Contributor: "bob"}}, 1},
+		"beside another room": {[]counter.Event{withdrawal, {Kind: counter.Increase, Group: "hall", Key: "viewers", Contributor: "ann"}}, 1},
 		"of another user":     {[]counter.Event{ofAnother}, 0},
 		"by an exclusive key": {[]counter.Event{withdrawal, {Kind: counter.Increase, Group: "room", Key: "away", Contributor: "ann"}}, 0},
 	} {

@@ -1,7 +1,6 @@
 package live
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -36,13 +35,16 @@ func (e *Engine) Observe(m *counter.Mutation) {
 
 // noteRemovals finds the contributions that the events of one log entry have removed.
 func (e *Engine) noteRemovals(events []counter.Event) {
-	// A renewal under an exclusive rule withdraws, too. Two such presences would answer each other forever.
-	adds := slices.ContainsFunc(events, func(e counter.Event) bool { return e.Kind == counter.Increase && e.Contributor != "" })
-	for i := range events {
+	// Under an exclusive rule, a renewal withdraws just before it adds. That is no loss, or two such
+	// presences would answer each other forever.
+	var nextGroup, nextUser string // of the next increase
+	for i := len(events) - 1; i >= 0; i-- {
 		switch event := &events[i]; {
+		case event.Kind == counter.Increase:
+			nextGroup, nextUser = event.Group, event.Contributor
 		case event.Kind == counter.Delete:
 			e.noteLoss(contributionID{Group: event.Group, Key: event.Key})
-		case event.Kind == counter.Decrease && event.Contributor != "" && !adds:
+		case event.Kind == counter.Decrease && event.Contributor != "" && (event.Group != nextGroup || event.Contributor != nextUser):
 			e.noteLoss(contributionID{counter.Name{Group: event.Group, Key: event.Key}, event.Contributor})
 		}
 	}
