@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -15,6 +17,15 @@ import (
 	"tally/internal/launch/readyz"
 	"tally/internal/testkit/need"
 )
+
+// The manual replaces the line "bind" of haproxy.cfg, which has the option that ends a lost viewer's stream.
+func TestBindLineForTLSKeepsTheShippedOptions(t *testing.T) {
+	shipped := regexp.MustCompile(`bind :80( .+)`).FindStringSubmatch(read(t, "haproxy/haproxy.cfg"))[1]
+	line := regexp.MustCompile(`(?m)^bind .*`).FindString(read(t, "../docs/operating/production.md"))
+	if !strings.Contains(line, shipped) {
+		t.Errorf("%q lacks %q", line, shipped)
+	}
+}
 
 // TestGoClientBehindAProxyThatDecodesPaths: to this nginx, each of the names is "x". The settings that
 // Tally ships are tested in sdk/js/test/live/proxy.test.js, because they need a browser.
