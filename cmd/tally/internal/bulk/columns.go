@@ -16,6 +16,7 @@ type column struct {
 	name                string
 	hasNames, hasCounts bool
 	optional            bool
+	onlySkips           bool // only Options.Skip reads it, so it is otherwise ignored
 }
 
 // The indexes of fixedColumns.
@@ -50,7 +51,7 @@ func (o *Options) prepare() {
 	}
 	for _, skip := range o.Skip {
 		if o.columnOf(skip.Column) < 0 {
-			o.columns = append(o.columns, column{name: skip.Column})
+			o.columns = append(o.columns, column{name: skip.Column, onlySkips: true})
 		}
 	}
 }

@@ -140,7 +140,7 @@ func (t *Table) checkHeader(h *header) error {
 		switch column := t.options.columnOf(name); {
 		case column >= 0 && h.at[column] != at:
 			return fmt.Errorf("the column %s is there twice; remove or rename one", hint.Shorten(name))
-		case column >= 0, name == "":
+		case column >= 0 && !t.options.columns[column].onlySkips, name == "":
 		default:
 			if err := t.options.checkIgnored(name); err != nil && (t.options.Layout != nil || h.at[expiresColumn] < 0) {
 				return fmt.Errorf("the column %w", err)

@@ -149,9 +149,12 @@ func (in *jsonReader) read(line string, r *record) error {
 		if name, err = in.decoder.ReadToken(); err != nil || name.Kind() == '}' {
 			break
 		}
-		switch column := in.table.options.columnOf(name.String()); {
-		case column < 0:
+		column := in.table.options.columnOf(name.String())
+		if column < 0 || in.table.options.columns[column].onlySkips {
 			misnamed = errors.Join(misnamed, in.ignore(name.String()))
+		}
+		switch {
+		case column < 0:
 			err = in.decoder.SkipValue()
 		case r.has[column]:
 			repeated = fmt.Errorf("the field %q is there twice; remove or rename one", in.table.options.columns[column].name)
@@ -186,6 +189,11 @@ func (in *jsonReader) read(line string, r *record) error {
 func (in *jsonReader) readField(column int, r *record) error {
 	c := in.table.options.columns[column]
 	in.found[column] = true
+	if kind := in.decoder.PeekKind(); c.onlySkips && (kind == '{' || kind == '[') {
+		value, err := in.decoder.ReadValue()
+		r.cells[column], r.has[column] = string(value), true
+		return err
+	}
 	token, err := in.decoder.ReadToken()
 	switch kind := token.Kind(); {
 	case err != nil:

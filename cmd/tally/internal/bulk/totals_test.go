@@ -74,6 +74,18 @@ func TestSkipInJSON(t *testing.T) {
 	options := Options{Layout: layoutOf(t, false, "{Area}", "votes=Votes"), Skip: []Label{{Column: "Area"}, {"sum", "true"}}}
 	wantParsed(t, `[{"Votes":3},{"Area":"North","Votes":3,"sum":false},{"Area":"All","Votes":3,"sum":true}]`, options, "North|votes|3|")
 	wantParsed(t, `{"group":"g","key":"k","value":1}`, Options{Skip: options.Skip[:1]}, "matches no row")
+	wantParsed(t, `[{"Votes":3},{"Area":"North","Votes":3,"sum":[1,2]},{"Area":"All","Votes":3,"sum":true}]`, options, "North|votes|3|")
+}
+
+// The other rows would become permanent, or lose their users.
+func TestSkipDoesNotExcuseIgnoringAColumn(t *testing.T) {
+	options := Options{Skip: []Label{{"ttl", "0"}}}
+	wantParsed(t, "group,key,value,ttl\na,k,1,0\nb,k,1,60", options, `rename it to "expires"`)
+	wantParsed(t, `[{"group":"a","key":"k","value":1,"ttl":0},{"group":"b","key":"k","value":1,"ttl":60}]`, options, `rename it to "expires"`)
+	options = Options{Layout: layoutOf(t, false, "{post}", "likes=n"), AddUp: true, Skip: []Label{{"user", "bot"}}}
+	wantParsed(t, "post,user,n\na,bot,1\na,ann,1\na,ann,1", options, "pass --contributions")
+	options.Users = IgnoreUsers
+	wantParsed(t, "post,user,n\na,bot,1\na,ann,1\na,bob,1", options, "a|likes|2|")
 }
 
 // parseColumn adds up values for one counter.
