@@ -167,6 +167,20 @@ func TestRefusalNamesTheFlagThatHelps(t *testing.T) {
 	}
 }
 
+func TestAddUpRefusesABestKeyThatTheFileLacks(t *testing.T) {
+	const file = "Room,Views,Most\na,10,70\na,25,90"
+	url := servertest.Start(t).URL()
+	command := func(flag, key string) []string {
+		return []string{"-e", url, "import", "-", "--group", "{Room}", "--counter", "views=Views", "--counter", "peak=Most", "--add-up", flag, key}
+	}
+	mustFail(t, `has no key "Most"`, file, command("--highest", "Most")...)
+	mustFail(t, `has no key "*"`, file, command("--lowest", "*")...)
+	mustRun(t, file, command("--highest", "peak")...)
+	if got := mustRun(t, "", "-e", url, "get", "a"); got != "peak\t90\nviews\t35\n" {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestMergeOfACorrectedFile(t *testing.T) {
 	const file = "group,key,value,expires\npost:1,views,800,\nold,views,1,2020-01-01T00:00:00Z\n"
 	url := servertest.Start(t).URL()

@@ -70,6 +70,18 @@ func (k Keys) CheckNamed(t *Table) error {
 		listNames(others))
 }
 
+// CheckBest returns an error if the table has rows, but lacks a key of Highest or Lowest. With Options.AddUp,
+// the rows of the key that was meant would be summed. A merge has CheckNamed instead.
+func (k Keys) CheckBest(t *Table) error {
+	for _, key := range slices.Concat(k.Highest, k.Lowest) {
+		if len(t.fileRows) > 0 && !slices.ContainsFunc(t.fileRows, func(r Row) bool { return r.Key == key }) {
+			return fmt.Errorf("the file has no key %s, and --add-up would sum the rows of all other keys; "+
+				"in --highest and --lowest, write each key in full, and not the name of its column", hint.Shorten(key))
+		}
+	}
+	return nil
+}
+
 // checkSpelling returns an error if a key that the file lacks may be meant as one that OtherKeys adds.
 func checkSpelling(absent, added []string) error {
 	for _, named := range absent {
