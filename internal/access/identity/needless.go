@@ -20,9 +20,9 @@ func (n needless) problem() string {
 // rules, the later one is needless.
 func withoutNeedless(rules []rule) (kept []rule, removed []needless) {
 	kept = slices.Clone(rules)
-	for i := len(kept) - 1; i >= 0; i-- {
+	for i, k := range slices.Backward(kept) {
 		if cover := coverOf(kept, i); cover != nil {
-			removed = slices.Insert(removed, 0, needless{kept[i].line, cover.line})
+			removed = slices.Insert(removed, 0, needless{k.line, cover.line})
 			kept = slices.Delete(kept, i, i+1)
 		}
 	}
