@@ -29,8 +29,8 @@ type Restoration struct {
 	Contents fsm.Contents // state of the new cluster
 	Replaces []string     // the short IDs of the clusters that it replaces
 	Source   string       // the ID of the backup's cluster
-	// NamesResident means that the operator has given the ID of a cluster with data in the directory, which is no typo.
-	NamesResident bool
+	// ReplacesResident means that one of the replaced clusters has data in the directory, so its ID is no typo.
+	ReplacesResident bool
 }
 
 // Restore creates the data directory of a node from a backup. The node is the only member of a new
@@ -41,7 +41,7 @@ func Restore(backup io.Reader, dir, nodeID string, logStore storage.LogStore, pu
 		if err = machine.Restore(io.NopCloser(backup)); err == nil {
 			r.Source = machine.ClusterID()
 			r.Replaces, err = cluster.ResolvePurpose(purpose, folders, r.Source, nil)
-			r.NamesResident = len(purpose.IDs) > 0 && cluster.IsAnySetAside(folders, r.Replaces)
+			r.ReplacesResident = cluster.IsAnySetAside(folders, r.Replaces)
 		}
 		return err
 	}

@@ -101,11 +101,11 @@ func explainPurpose(c *cobra.Command, args []string, err error) error {
 	return usagef("%s Nothing was changed.\n%s", doubt.Problem, strings.TrimSuffix(text.String(), "\n"))
 }
 
-// warnOfSparedSource points out that the backup's cluster is not replaced, perhaps because an ID is mistyped or
-// missing. That cannot be refused, because the cluster to replace may be staging, or the result of an earlier restore.
+// warnOfSparedSource points out an ID that may be mistyped. It cannot be refused, because the cluster to
+// replace may be staging, or the result of an earlier restore.
 func (p *program) warnOfSparedSource(r server.Restoration) {
 	isSource := func(id string) bool { return strings.HasPrefix(r.Source, id) }
-	if len(r.Replaces) > 0 && !r.NamesResident && r.Source != "" && !slices.ContainsFunc(r.Replaces, isSource) {
+	if len(r.Replaces) > 0 && !r.ReplacesResident && r.Source != "" && !slices.ContainsFunc(r.Replaces, isSource) {
 		fmt.Fprintf(p.Stderr, "The backup comes from cluster %.8s, which --replace does not name, so its nodes can still serve. "+
 			"To replace that cluster too, run \"tally set-aside\", and restore again with --replace=%s,%.8[1]s.\n", r.Source, strings.Join(r.Replaces, ","))
 	}

@@ -79,6 +79,8 @@ func (p Purpose) Resolve(o Origin) ([]string, error) {
 		return nil, nil
 	case len(named) == 0 && !isPlain: // a refresh of staging looks like a disaster on a spare machine
 		return refuse("--replace needs an ID, because the data directory does not show which cluster is meant", o.choices()...)
+	case len(named) == 0 && !o.IsOwn && !slices.Contains(related, source): // a second attempt looks like staging with a mistaken ID
+		return refuse("--replace needs IDs, because the data directory does not show whether the backup's cluster is to be replaced too", o.choices()...)
 	case len(named) == 0:
 		named = related
 	case o.IsOwn && !slices.Contains(named, source): // its other members would keep serving the same clients

@@ -22,7 +22,7 @@ func TestResolve(t *testing.T) {
 		"both flags":                           {lifecycle.Purpose{Replace: true, Copy: true}, true, "p>o s", "choices [[p] [p o]] or a copy"},
 		"the three steps":                      {replace, false, "p", "[p]"},
 		"a second restore":                     {replace, false, "n>p p", "[n p]"},
-		"after a mistaken ID":                  {replace, false, "n>p", "[n]"},
+		"a mistaken ID or a second attempt":    {replace, false, "n>p", "choices [[n] [n p]] or a copy"},
 		"folders of earlier restores":          {replace, false, "p>o o>m m", "[p o m]"},
 		"a new disk":                           {replace, false, "", "choices [[p]] or a copy"},
 		"a new disk and an ID":                 {naming("0123456789abcdef", "01234567"), false, "", "[01234567]"},
