@@ -212,7 +212,7 @@ func TestChangeLevel(t *testing.T) {
 	clustertest.Run(t, stoppedAndQuiet, func(t *testing.T, c *clustertest.Cluster) {
 		newClusterOf(c, 2, 2, 1)
 		n1, n3 := c.Node("n1"), c.Node("n3")
-		if _, err := changeLevel(t, n1, false); !errors.Is(err, counter.InvalidRequest) || !strings.Contains(err.Error(), "n3 must know a higher level than 1 first") {
+		if _, err := changeLevel(t, n1, false); !errors.Is(err, counter.InvalidRequest) || !strings.Contains(err.Error(), "above 1 until you have upgraded n3") {
 			t.Errorf("before n3 was upgraded: %v", err)
 		}
 		if _, err := changeLevel(t, n1, true); err != nil {
@@ -245,7 +245,7 @@ func TestOlderLeaderRefusesToRaiseTheLevel(t *testing.T) {
 		if _, err := changeLevel(t, n3, true); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := changeLevel(t, n3, false); !errors.Is(err, counter.InvalidRequest) || !strings.Contains(err.Error(), "n3 must know a higher level than 1 first") {
+		if _, err := changeLevel(t, n3, false); !errors.Is(err, counter.InvalidRequest) || !strings.Contains(err.Error(), "above 1 until you have upgraded n3") {
 			t.Errorf("before n3 was upgraded: %v", err)
 		}
 		c.WaitAgree()

@@ -46,7 +46,7 @@ func (m *Membership) commonLevel(reachable func(id string) bool) (fsm.Level, *co
 	case len(missing) > 0:
 		return active, counter.Errorf(counter.InvalidRequest, "%s must answer before the level can rise; start it", strings.Join(missing, " and "))
 	case len(older) > 0:
-		return active, counter.Errorf(counter.InvalidRequest, "%s must know a higher level than %d first; upgrade it", strings.Join(older, " and "), active)
+		return active, counter.Errorf(counter.InvalidRequest, "the level cannot rise above %d until you have upgraded %s", active, strings.Join(older, " and "))
 	}
 	return common, nil
 }
