@@ -139,7 +139,8 @@ func exportDeleted(ctx context.Context, from *source, location, prefix, revision
 	}
 	export, err := deleted.Export()
 	if err == nil && len(export.Rows) == 0 {
-		err = fmt.Errorf("no group that begins with %q was deleted at %s; take the revisions from the audit log or the change feed; for a single counter, use --until", prefix, revisions)
+		err = fmt.Errorf("no group that begins with %q was deleted at %s; take the revisions from the audit log or the change feed; "+
+			"if only some counters of a group were deleted, replace --deleted with --contributions --until %d, and keep only their rows", prefix, revisions, first-1)
 	}
 	return export, err
 }
