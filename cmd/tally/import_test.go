@@ -181,6 +181,20 @@ func TestAddUpRefusesABestKeyThatTheFileLacks(t *testing.T) {
 	}
 }
 
+func TestConflictOfABestValueNamesMergeFirst(t *testing.T) {
+	const header, advice = "group,key,user,value\n", "; to keep the better values, pass --merge; to "
+	url := servertest.Start(t).URL()
+	command := []string{"-e", url, "import", "-", "--highest", "score"}
+	mustRun(t, header+"g,score,ann,500\ng,views,,7", command...)
+	mustFail(t, "would become 410"+advice+"replace it, pass --overwrite", header+"g,score,ann,410", command...)
+	mustFail(t, "withdrawn"+advice+"add it, pass --overwrite", header+"g,score,ann,500\ng,score,bob,3", command...)
+	mustFail(t, "would become 8; to replace it, pass --overwrite", header+"g,views,,8", command...)
+	mustRun(t, header+"g,score,ann,410\ng,score,bob,3", append(command, "--merge", "--merge-id", "m")...)
+	if got := mustRun(t, "", "-e", url, "get", "g"); got != "score\t503\nviews\t7\n" {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestMergeOfACorrectedFile(t *testing.T) {
 	const file = "group,key,value,expires\npost:1,views,800,\nold,views,1,2020-01-01T00:00:00Z\n"
 	url := servertest.Start(t).URL()

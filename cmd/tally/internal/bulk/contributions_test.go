@@ -104,9 +104,9 @@ func TestRepeatedRows(t *testing.T) {
 
 		{header + "g,k,ann,1\ng,k,ann,2", Options{}, "name the key in --highest or --lowest"},
 		{header + "g,k,,1\ng,k,,2", Options{}, "name the key in --highest or --lowest"},
-		{header + "g,k,,-5\ng,k,,-2\ng,k,,-7\ng,l,,4\ng,l,,1\ng,l,,5", best, "g|k|-2|\ng|l|1|"},
-		{header + "g,k,ann,3\ng,k,bob,9\ng,k,ann,9\ng,k,bob,9\ng,k,ann,6", best, "g|k\tbob|9|\ng|k\tann|9|"},
-		{header + "g,k,,1\ng,k,,2\ng,k,,3\ng,m,,1\ng,m,,2", Options{AddUp: true, Keys: best.Keys}, "g|k|3|\ng|m|3|"},
+		{header + "g,k,,-5\ng,k,,-2\ng,k,,-8\ng,l,,4\ng,l,,1\ng,l,,6", best, "g|k|-2|\ng|l|1|"},
+		{header + "g,k,ann,3\ng,k,bob,9\ng,k,ann,9\ng,k,bob,9\ng,k,ann,7", best, "g|k\tbob|9|\ng|k\tann|9|"},
+		{header + "g,k,,1\ng,k,,2\ng,k,,4\ng,m,,1\ng,m,,2", Options{AddUp: true, Keys: best.Keys}, "g|k|4|\ng|m|3|"},
 		{header + "g,m,,1\ng,m,,2", best, refused},
 		{header + "g,k,,50\ng,k,,30\ng,k,ann,10", best, "pass --totals if the rows are totals"},
 

@@ -196,6 +196,10 @@ func TestFilesWithoutAHeader(t *testing.T) {
 		{"{\n  \"c\": 7\n}", "", "as in --header page,views"},
 		{"{\n  \"c\": {\n    \"views\": 7\n  }\n}", "", "as in --header page,views"},
 		{"{\n  \"page\": \"c\",\n  \"views\": 7\n}", "", "c|views|7|"},
+		{`[["a",1],["b",2]]`, "page,views", "it is a JSON array, whose rows must be objects"},
+		{`[ [7, 1] ]`, "page,views", "it is a JSON array, whose rows must be objects"},
+		{`[["a",1],["b",2]]`, "", "entry 1: want one object"},
+		{"[[a]],1", "page,views", "[[a]]|views|1|"},
 	} {
 		wantParsed(t, test.text, Options{Layout: layout, Header: test.header}, test.want)
 	}

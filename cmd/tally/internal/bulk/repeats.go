@@ -14,16 +14,19 @@ func (t *Table) combine(rows []Row) []Row {
 	if len(rows) == 1 {
 		return rows
 	}
-	hasUsers := slices.ContainsFunc(rows, func(r Row) bool { return r.User != "" })
 	keys, key := &t.options.Keys, rows[0].Key
 	isSum, isChoice, keep := keys.isSum(key), keys.choiceOf(key) != nil, keys.keepOf(key)
-	if t.options.AddUp && !t.options.NoTotals && keep == 0 {
+	kept, seen := rows[:0], map[string]int{} // the index in kept of each user's row, or -1
+	for _, row := range rows {
+		seen[row.User] = -1
+	}
+	hasUsers, repeats := len(seen) > 1 || rows[0].User != "", len(seen) < len(rows)
+	if !t.options.NoTotals && (keep == 0 && t.options.AddUp || keep != 0 && repeats) {
 		t.checkTotals(rows, hasUsers)
 	}
-	kept, seen := rows[:0], map[string]int{}
 	for _, row := range rows {
-		at, repeated := seen[row.User]
-		if !repeated {
+		at := seen[row.User]
+		if at < 0 {
 			seen[row.User], kept = len(kept), append(kept, row)
 			continue
 		}

@@ -46,8 +46,8 @@ func (t *Table) checkTotals(rows []Row, hasUsers bool) {
 			} else if equal != nil && equal[len(equal)-1] > last {
 				report(sum, len(equal)-1)
 			}
-			if half := suspects[sum/2]; half != nil && sum%2 == 0 && last-first >= 2 {
-				if at, _ := slices.BinarySearch(half, first); at < len(half) && half[at] <= last {
+			if half := suspects[sum/2]; half != nil && sum%2 == 0 { // a total between its rows
+				if at, _ := slices.BinarySearch(half, first+1); at < len(half) && half[at] < last {
 					report(sum/2, at)
 				}
 			}

@@ -55,6 +55,40 @@ func TestErrorShowsTheTotalAndBothFlags(t *testing.T) {
 	wantParsed(t, file, options, "A-1|n|26|")
 }
 
+func TestTotalIsNoBestValue(t *testing.T) {
+	const file = "Post,Day,Views\n1,Mon,10\n1,Tue,30\n1,Total,40\n"
+	layout := layoutOf(t, false, "e:{Post}", "peak=Views")
+	highest, lowest := Keys{Highest: []string{"peak"}}, Keys{Lowest: []string{"peak"}}
+	for _, options := range []Options{{Keys: highest}, {Keys: lowest}, {Keys: highest, AddUp: true}} {
+		options.Layout = layout
+		wantParsed(t, file, options, `line 4: "1,Total,40" may be a total, because its 40 is the sum of its counter's other rows from line 2 to line 3; `+totalAdvice)
+	}
+	wantParsed(t, file, Options{Layout: layout, Keys: highest, Skip: []Label{{"Day", "Total"}}}, "e:1|peak|30|")
+	wantParsed(t, file, Options{Layout: layout, Keys: highest, NoTotals: true}, "e:1|peak|40|")
+
+	// An export has one row for each user, so a merge of best scores combines none of its rows.
+	const scores = "group,key,user,value\ng,peak,,9\ng,peak,ann,1\ng,peak,bob,2\ng,peak,cy,3\n"
+	wantParsed(t, scores, Options{Keys: highest}, "g|peak|9|\ng|peak\tann|1|\ng|peak\tbob|2|\ng|peak\tcy|3|")
+	wantParsed(t, scores+"g,peak,ann,7", Options{Keys: highest}, `line 5: "g,peak,cy,3" may be a total`)
+}
+
+func TestErrorNamesTheLinesThatATotalSums(t *testing.T) {
+	layout, err := ParseLayout("game", []string{"score=Points"}, "Player")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for rows, want := range map[string]string{
+		"Ann,50\nBob,70\nCy,9\nAll,129": "from line 2 to line 4;",
+		"All,129\nAnn,50\nBob,70\nCy,9": "from line 3 to line 5;",
+		"Ann,50\nAll,129\nBob,70\nCy,9": "from line 2 to line 5;",
+		",240\nAnn,50\nBob,70\nAll,120": "from line 3 to line 4;",
+	} {
+		for _, addUp := range []bool{false, true} {
+			wantParsed(t, "Player,Points\n"+rows, Options{Layout: layout, AddUp: addUp}, want)
+		}
+	}
+}
+
 func TestTotalIsNoContributor(t *testing.T) {
 	layout, err := ParseLayout("{Game}", []string{"score=Points"}, "Player")
 	if err != nil {
@@ -88,13 +122,13 @@ func TestSkipDoesNotExcuseIgnoringAColumn(t *testing.T) {
 	wantParsed(t, "post,user,n\na,bot,1\na,ann,1\na,bob,1", options, "a|likes|2|")
 }
 
-// parseColumn adds up values for one counter.
-func parseColumn(values []int64) error {
+// parseColumn combines values for one counter. It adds them up, unless keys says otherwise.
+func parseColumn(values []int64, keys Keys) error {
 	var text strings.Builder
 	for _, value := range values {
 		fmt.Fprintln(&text, "g,k,", value)
 	}
-	_, err := Parse([]byte(text.String()), now, Options{Header: "group,key,value", AddUp: true})
+	_, err := Parse([]byte(text.String()), now, Options{Header: "group,key,value", AddUp: keys.keepOf("k") == 0, Keys: keys})
 	return err
 }
 
@@ -117,8 +151,10 @@ func TestRuleForTotals(t *testing.T) {
 	extend = func(values []int64) {
 		for _, value := range []int64{-3, -1, 0, 2, 3, 7} {
 			values := append(values, value)
-			if err := parseColumn(values); (err != nil) != isAmbiguous(values) {
-				t.Fatalf("%v: got %v", values, err)
+			for _, keys := range []Keys{{}, {Highest: []string{"k"}}, {Lowest: []string{"k"}}} {
+				if err := parseColumn(values, keys); (err != nil) != isAmbiguous(values) {
+					t.Fatalf("%v with %+v: got %v", values, keys, err)
+				}
 			}
 			if len(values) < 5 {
 				extend(values)
@@ -207,11 +243,11 @@ func reportWithTotals(random *rand.Rand) (lines []string, want string) {
 func TestSearchForTotalsHasALimit(t *testing.T) {
 	need.Slow(t)
 	for rows, want := range map[int]string{9_999: "<nil>", 10_100: "too many rows for one counter"} {
-		if err := parseColumn(append(slices.Repeat([]int64{2}, rows), 1e9+1)); !strings.Contains(fmt.Sprint(err), want) {
+		if err := parseColumn(append(slices.Repeat([]int64{2}, rows), 1e9+1), Keys{}); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%d rows: got %v", rows, err)
 		}
 	}
-	if err := parseColumn(slices.Repeat([]int64{1}, 100_000)); err != nil {
+	if err := parseColumn(slices.Repeat([]int64{1}, 100_000), Keys{}); err != nil {
 		t.Errorf("a log of events: %v", err)
 	}
 }
