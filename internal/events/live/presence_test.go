@@ -40,7 +40,7 @@ func (l distantLeader) TryProposeAll(_ context.Context, mutations []*counter.Mut
 type connected struct{}
 
 func (connected) Connected() bool { return true }
-func (connected) Counted()        {}
+func (connected) RefusalChanged() {}
 
 // room has an engine whose viewers stay present for 1 second after each renewal.
 type room struct {
