@@ -58,13 +58,11 @@ function follow() {
     { group: stream, present: 'viewers' }, // a user counts once, until their last tab is closed
     ...Array.from({ length: 60 + AHEAD }, (_, i) => ({ group: chartOf(stream, now() + (i - 59) * MINUTE_MS) })),
   ], (results) => {
-    const [all, givers, myRank, wallet, busiest, peak, presence, ...minutes] = results
+    const [all, givers, myRank, wallet, busiest, peak, , ...minutes] = results
     numbersArrived()
     // When the counters have expired, "open" is missing too, and the rules refuse the user's presence.
     if (all.counters && !('likes' in all.counters)) return view.showExpired()
-    // A banned viewer is not counted, but still receives all numbers.
-    const excused = presence.error?.reason === 'banned' ? presence : undefined
-    const { error } = results.find((/** @type {{error?: Error}} */ result) => result.error && result !== excused) ?? {}
+    const { error } = results.find((/** @type {{error?: Error}} */ result) => result.error) ?? {}
     if (error) notices.show('numbers', error, 'Some numbers are not available right now.')
     else notices.clear('numbers')
     if (!all.error) {

@@ -93,8 +93,8 @@ func (e *Engine) countLeases() (count float64) {
 type Holder interface {
 	// Connected is asked before each renewal.
 	Connected() bool
-	// RefusalChanged is called when a renewal has begun or ended a refusal, or has changed its code.
-	RefusalChanged()
+	// Counted is called when a renewal has ended a refusal.
+	Counted()
 }
 
 // Presence keeps a contribution alive until it is closed.
@@ -375,7 +375,7 @@ func (p *presence) record(part []*lease, began time.Time, result *counter.Result
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, l := range part {
-		before := l.refusal
+		wasRefused := l.refusal != nil
 		l.due, l.asked, l.refusal, l.noRoom = began, false, err, isStateFull(err)
 		if err == nil {
 			l.refusal = result.Outcomes[i].Refused
@@ -384,9 +384,9 @@ func (p *presence) record(part []*lease, began time.Time, result *counter.Result
 		if err == nil || l.noRoom || l.obstacle != nil || isRefusedByState(err) {
 			l.due = began.Add(time.Duration(l.operation.Expiry.Ms) * time.Millisecond / renewalsPerTTL)
 		}
-		if (before == nil) != (l.refusal == nil) || before != nil && before.Code != l.refusal.Code {
+		if wasRefused && l.refusal == nil {
 			for one := range l.holders {
-				one.holder.RefusalChanged()
+				one.holder.Counted()
 			}
 		}
 	}

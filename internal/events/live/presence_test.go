@@ -40,7 +40,7 @@ func (l distantLeader) TryProposeAll(_ context.Context, mutations []*counter.Mut
 type connected struct{}
 
 func (connected) Connected() bool { return true }
-func (connected) RefusalChanged() {}
+func (connected) Counted()        {}
 
 // room has an engine whose viewers stay present for 1 second after each renewal.
 type room struct {
