@@ -309,7 +309,7 @@ func TestAdviceNamesTheSurvivorWithTheNewestLog(t *testing.T) {
 		}
 		newest.Start()
 		for _, n := range p.all {
-			p.waitSays(n, "leader", `"tally recover --replace" on `+newest.MemberID())
+			p.waitSays(n, "leader", "stop all nodes and recover "+newest.MemberID())
 		}
 		behind.Wipe()
 		newest.Recover()

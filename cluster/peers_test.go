@@ -237,7 +237,10 @@ func TestPeersThatLostAMajorityPointToRecover(t *testing.T) {
 		p.wipe(p.all[:2]...)
 		p.start(p.all[:2]...)
 		for _, n := range p.all[:3] {
-			p.waitSays(n, "leader", `"tally recover --replace" on `+p.all[2].MemberID())
+			p.waitSays(n, "leader", "stop all nodes and recover "+p.all[2].MemberID())
+		}
+		if got := p.all[2].Status().NotReady; !strings.Contains(got, `"tally recover --data-dir /data/`+p.all[2].ID+" --replace=") {
+			p.t.Errorf("the survivor offers no complete command: %s", got)
 		}
 		p.wantNoCluster(p.all[:2]...)
 		p.all[2].Recover()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -201,16 +202,18 @@ func (n *Node) unreachableLeader() string {
 }
 
 // notReady returns the first failed check of readiness, if there is one. Later ones follow from it.
+// The detail can contain paths, so it is only for admins.
 func (n *Node) notReady() (reason counter.Reason, detail string) {
 	life := n.members.Life.Load()
 	if life.Refuses() {
-		return life.Reason, life.Detail
+		return life.Reason, life.Advice
 	}
 	for _, check := range n.Ready(false) {
 		if !check.OK && check.Name == status.CheckCaughtUp {
 			return "", "it is catching up: " + check.Detail
 		} else if !check.OK {
 			reason, _ = n.members.MissingQuorum()
+			check.Detail = strings.Replace(check.Detail, life.Detail, life.Advice, 1)
 			if life.Reason == counter.ReasonNoPlace && n.raft.IsMember(n.config.NodeID) && n.raft.LeaderID() == "" {
 				return reason, check.Detail // it lacks a leader, and not its place
 			}

@@ -72,7 +72,7 @@ func (n *Node) openArchive() error {
 	}
 	n.archive, err = archive.NewWriter(archive.Config{
 		Store: store, Location: n.config.BackupTo, Interval: n.config.BackupInterval, Keep: n.config.BackupKeep,
-		DataDir: n.config.DataDir, Records: n.storage.Stable,
+		DataDir: n.config.DataDir, RestoreFlags: n.config.restoreFlags() + n.config.bucketFlags(), Records: n.storage.Stable,
 		Machine: n.machine, Log: n.storage.Log, Logger: n.config.Logger.Named("archive"), Registerer: n.config.Metrics,
 	})
 	return err

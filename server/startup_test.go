@@ -4,14 +4,17 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"tally/internal/encoding/hint"
 	"tally/internal/replication/storage"
 	"tally/internal/testkit/memdisk"
 	"tally/internal/testkit/pipenet"
@@ -183,8 +186,10 @@ func TestFailedStartClosesThePorts(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l := startLoading(t, configure)
 			l.loaded <- storage.ErrDamaged
-			if err := <-l.opened; err == nil || err.Error() != storage.ErrDamaged.Error() {
-				t.Errorf("got %v, want only the error of the storage", err)
+			dir, _ := filepath.Abs("n1") // a failure shows below
+			want := fmt.Sprintf(`%v; to recover this node, run "tally recover --replace --data-dir %s"`, storage.ErrDamaged, hint.ShellWord(dir))
+			if err := <-l.opened; err == nil || err.Error() != want {
+				t.Errorf("got %v, want only the error of the storage, with advice: %s", err, want)
 			}
 			l.wantRefused("n1:8101", "n1:6381", "n1:9101")
 		})

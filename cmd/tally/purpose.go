@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"tally/internal/encoding/hint"
 	"tally/server"
 )
 
@@ -70,11 +71,25 @@ func explainPurpose(c *cobra.Command, args []string, err error) error {
 	if !ok {
 		return nil
 	}
+	command := withoutPurpose(c, args)
+	var text strings.Builder
+	for _, ids := range doubt.Choices {
+		fmt.Fprintf(&text, "To take the place of cluster %s, whose nodes then never serve again:\n  %s --replace=%s\n",
+			strings.Join(ids, " and "), command, strings.Join(ids, ","))
+	}
+	if doubt.MayCopy {
+		fmt.Fprintf(&text, "To make a copy, which stops no cluster:\n  %s --copy", command)
+	}
+	return usagef("%s Nothing was changed.\n%s", doubt.Problem, strings.TrimSuffix(text.String(), "\n"))
+}
+
+// withoutPurpose returns the command line that the user has typed, without --replace and --copy.
+func withoutPurpose(c *cobra.Command, args []string) string {
 	var command strings.Builder
 	command.WriteString(c.CommandPath())
 	for _, arg := range args {
 		if arg != "-" {
-			arg = shellWord(arg)
+			arg = hint.ShellWord(arg)
 		}
 		command.WriteString(" " + arg)
 	}
@@ -84,30 +99,23 @@ func explainPurpose(c *cobra.Command, args []string, err error) error {
 		case flag.Value.String() == flag.NoOptDefVal:
 			command.WriteString(" --" + flag.Name)
 		default:
-			command.WriteString(" --" + flag.Name + "=" + shellWord(flag.Value.String()))
+			command.WriteString(" --" + flag.Name + "=" + hint.ShellWord(flag.Value.String()))
 		}
 	})
 	if slices.Contains(args, "-") {
 		command.WriteString(" <BACKUP")
 	}
-	var text strings.Builder
-	for _, ids := range doubt.Choices {
-		fmt.Fprintf(&text, "To take the place of cluster %s, whose nodes then never serve again:\n  %s --replace=%s\n",
-			strings.Join(ids, " and "), command.String(), strings.Join(ids, ","))
-	}
-	if doubt.MayCopy {
-		fmt.Fprintf(&text, "To make a copy, which stops no cluster:\n  %s --copy", command.String())
-	}
-	return usagef("%s Nothing was changed.\n%s", doubt.Problem, strings.TrimSuffix(text.String(), "\n"))
+	return command.String()
 }
 
 // warnOfSparedSource points out an ID that may be mistyped. It cannot be refused, because the cluster to
 // replace may be staging, or the result of an earlier restore.
-func (p *program) warnOfSparedSource(r server.Restoration) {
+func (p *program) warnOfSparedSource(r server.Restoration, dataDir, command string) {
 	isSource := func(id string) bool { return strings.HasPrefix(r.Source, id) }
 	if len(r.Replaces) > 0 && !r.ReplacesResident && r.Source != "" && !slices.ContainsFunc(r.Replaces, isSource) {
 		fmt.Fprintf(p.Stderr, "The backup comes from cluster %.8s, which --replace does not name, so its nodes can still serve. "+
-			"To replace that cluster too, run \"tally set-aside\", and restore again with --replace=%s,%.8[1]s.\n", r.Source, strings.Join(r.Replaces, ","))
+			"To replace that cluster too, restore again:\n  tally set-aside --data-dir %s && %s --replace=%s,%.8[1]s\n",
+			r.Source, hint.ShellWord(dataDir), command, strings.Join(r.Replaces, ","))
 	}
 }
 

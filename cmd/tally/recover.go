@@ -16,7 +16,7 @@ import (
 
 // nextSteps tells the user how to proceed after restore, recover or migrate. Each line is complete.
 const nextSteps = `The result is a new cluster that has only this node.
-If it takes the place of the old one, stop each of the other nodes and run "tally set-aside" for it, unless you have done that already.
+If it takes the place of the old one, stop each of the other nodes and run "tally set-aside --data-dir DIR" with its data directory, unless you have done that already.
 Then start this node, and then the others, all with the settings that they had.
 To listen on an address other than loopback, a node needs TLS and tokens, or --insecure.`
 
@@ -100,7 +100,7 @@ Run it as the user of the node. With "-" the backup is read from standard input.
 			fmt.Fprintln(p.Stderr, note)
 		}
 		p.warnOfFutureTime(restored.Contents)
-		p.warnOfSparedSource(restored)
+		p.warnOfSparedSource(restored, config.DataDir, withoutPurpose(c, args))
 		value := struct {
 			contents
 			Replaces []string `json:"replaces,omitempty"`
@@ -161,7 +161,7 @@ Make sure that the lost nodes stay stopped. A majority of them would accept writ
 		if errors.Is(err, server.ErrCorrupt) {
 			err = fmt.Errorf("%w\n%s", err, corruptionAdvice(r))
 		} else if errors.Is(err, server.ErrDamaged) {
-			err = fmt.Errorf("%w\nA node can be replaced only while the cluster has a quorum. Without a quorum, keep this directory: it may be the last copy.\nRecover another node, or run tally restore with a backup or with the newest snapshots/*/state.bin that is intact", err)
+			err = fmt.Errorf("%w\nA node can be replaced only while the cluster has a quorum. Without a quorum, keep this directory: it may be the last copy.\nRecover another node, or restore a backup or the newest snapshots/*/state.bin that is intact", err)
 		}
 		if err != nil {
 			return cmp.Or(explainPurpose(c, nil, err), fmt.Errorf("cannot recover: %w", err))

@@ -5,12 +5,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"tally/internal/backup/archive"
+	"tally/internal/encoding/hint"
 	"tally/internal/replication/storage"
 	"tally/server"
 )
@@ -93,23 +92,11 @@ func setAsideDocument(dir, folder string) document {
 	if folder == "" {
 		rows = append(rows, []string{"moved", "nothing, because it has no data; if you expected some, check the path and that its disk is mounted"})
 	} else { // as rows, because the plain format has no notes
+		word := hint.ShellWord(filepath.Clean(dir))
 		rows = append(rows, []string{"moved to", folder},
 			// Any start of the node makes files with the same names, which "mv -n" would silently keep.
-			[]string{"to go back", fmt.Sprintf("stop the node, and run: tally set-aside --data-dir %s && mv -n %s/* %[1]s/", shellWord(filepath.Clean(dir)), shellWord(folder))},
-			[]string{"then", `if a restored cluster has run meanwhile, use "tally recover --replace", so that revisions do not go back`})
+			[]string{"to go back", fmt.Sprintf("stop the node, and run: tally set-aside --data-dir %s && mv -n %s/* %[1]s/", word, hint.ShellWord(folder))},
+			[]string{"then", "if a restored cluster has run meanwhile, keep revisions from going back by running this on one node: tally recover --replace --data-dir " + word})
 	}
 	return document{value: value, header: []string{"SET ASIDE", ""}, rows: rows}
-}
-
-var plainShellWord = regexp.MustCompile(`^[\w/.][\w/.:@+-]*$`)
-
-// shellWord quotes a path for a command that the user may paste.
-func shellWord(path string) string {
-	if strings.HasPrefix(path, "-") {
-		path = "./" + path
-	}
-	if plainShellWord.MatchString(path) {
-		return path
-	}
-	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
 }

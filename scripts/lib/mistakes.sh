@@ -53,7 +53,7 @@ skip_first_set_aside() {
   shell 1 'systemctl stop tally'
   shell 3 'systemctl stop tally'
   stops 1 restore-one-node
-  printed 'run "tally set-aside" on every machine'
+  printed 'on every machine, here with "tally set-aside --data-dir /'
 
   set_aside 1
   documented 1 restore-one-node

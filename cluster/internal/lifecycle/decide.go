@@ -47,6 +47,7 @@ func Decide(previous State, f Facts) (State, Action) {
 			action = Action{Kind: Exit, Err: misplaced}
 		}
 	}
+	d.next.Advice = d.advise()
 	d.next.isNew = d.isNewlyRestored()
 	d.next.isIdle = d.next.Phase == Stopped || f.Leader == "" && !f.isOnlyMember()
 	return d.next, action

@@ -20,6 +20,8 @@ type Intent struct {
 	NonVoter       bool // with Join
 	Peers          *message.PeerList
 	Deadlines      deadline.Set
+	// DataDir and RestoreFlags complete the command lines in advice. They are quoted for a shell.
+	DataDir, RestoreFlags string
 }
 
 // Local is what a node knows about itself and its own cluster.

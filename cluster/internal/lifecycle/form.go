@@ -182,8 +182,8 @@ func (d *decision) explain(waiting string) string {
 	if d.Peers == nil {
 		waiting += "; if this node's settings do not name it, set join to its peer address, and remove initial-cluster"
 	}
-	return waiting + `. If you have not, stop one node and run "tally restore" for it. ` +
-		"To give up the old data and start an empty cluster, remove the folder old from the data directory"
+	return waiting + ". If you have not, stop one node and restore it" + restoreInLog +
+		". To give up the old data and start an empty cluster, remove the folder old from the data directory"
 }
 
 // explainRefusal says what to do if a running cluster refuses this node after a set-aside.

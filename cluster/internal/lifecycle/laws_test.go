@@ -101,7 +101,7 @@ func (w *world) noteState(i int) {
 		b.fail("a cluster stops that nobody has replaced: %s", m.state.Detail)
 	case isStopped && b.stopped[i] != m.incarnation:
 		b.stopped[i] = m.incarnation
-		for _, offer := range strings.Split(m.state.Detail, "tally recover --data-dir DIR --replace=")[1:] {
+		for _, offer := range strings.Split(m.state.Advice, "tally recover --data-dir /data --replace=")[1:] {
 			ids, _, _ := strings.Cut(offer, `"`)
 			w.checkOffer(m, strings.Split(ids, ","))
 		}

@@ -97,10 +97,13 @@ func (r *rack) checkStopped(n *node, code string) {
 		for _, home := range []string{"", n.Status().ClusterID, strings.Repeat("0", 32)} {
 			reply := n.DoWith(map[string]string{"X-Tally-Cluster": home}, method, path, "")
 			if reply.Code != counter.NoLeader || !reply.Definite || !strings.Contains(path, "watch") && !strings.Contains(reply.Detail, why) ||
-				reply.Header.Get("X-Tally-Cluster") != "" || strings.Contains(string(reply.Body), "http://") {
+				reply.Header.Get("X-Tally-Cluster") != "" || strings.Contains(string(reply.Body), "http://") || strings.Contains(reply.Detail, "/data/") {
 				r.t.Errorf("%s answers %s for cluster %q with %v %s", n.ID, request, home, reply.Header, reply.Body)
 			}
 		}
+	}
+	if reply := n.Do(http.MethodGet, "/readyz?verbose", ""); strings.Contains(string(reply.Body), "/data/") {
+		r.t.Errorf("%s shows its data directory to a probe: %s", n.ID, reply.Body)
 	}
 	// A new client stays with the first cluster that a response names, unless its status is 500 or more.
 	for _, path := range []string{"/v1/nodes", "/v1/groups?limit=invalid"} {
@@ -154,8 +157,13 @@ func (r *rack) write(n *node) {
 // why prints the reason for which a node is not ready, or has exited.
 func (r *rack) why(n *node) {
 	_, detail := n.Ready("member")
+	if strings.Contains(detail, "/data/") {
+		r.t.Errorf("%s shows its data directory to a probe: %s", n.ID, detail)
+	}
 	if err := n.Failure(); err != nil {
 		detail = err.Error()
+	} else if forAdmins := n.Status().NotReady; strings.Contains(forAdmins, "/data/") {
+		detail = forAdmins
 	}
 	for part := range strings.SplitSeq(detail, "; ") {
 		r.print("%s", part)

@@ -174,8 +174,8 @@ func (d *decision) lostMajority(listed []Answer) string {
 	if len(lost) == 0 || len(voters)-len(lost) > len(voters)/2 {
 		return ""
 	}
-	return fmt.Sprintf("the data of %s is lost, and the other voters are no majority; bring it back, or %s",
-		strings.Join(lost, " and "), recoveryAdvice(message.NodeInfo{ID: d.ID, LastTerm: d.LastTerm, LastIndex: d.LastIndex}, d.Statuses))
+	return fmt.Sprintf("the data of %s is lost, and the other voters are no majority; bring it back, or %s%s",
+		strings.Join(lost, " and "), recoveryAdvice(message.NodeInfo{ID: d.ID, LastTerm: d.LastTerm, LastIndex: d.LastIndex}, d.Statuses), recoverInLog)
 }
 
 // recoveryAdvice names the survivor with the newest log, which has every committed entry that any
@@ -191,7 +191,7 @@ func recoveryAdvice(self message.NodeInfo, answers []Answer) string {
 			survivors = append(survivors, a.Info)
 		}
 	}
-	const advice = `stop all nodes and run "tally recover --replace" on `
+	const advice = "stop all nodes and recover "
 	if len(unknown) > 0 {
 		return fmt.Sprintf("%sthe node with the newest log; to learn which that is, start %s with --peers", advice, strings.Join(unknown, " and "))
 	}

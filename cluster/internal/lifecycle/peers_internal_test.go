@@ -13,10 +13,10 @@ func TestRecoveryAdviceComparesTermsFirst(t *testing.T) {
 		term, index uint64
 		want        string
 	}{
-		{4, 40, "on n1, which has the newest log (term 4, entry 40)"},
-		{2, 60, "on n2,"}, // n1 has entries of a deposed leader
-		{3, 49, "on n2,"},
-		{3, 50, "on n1,"},               // all nodes name the same one
+		{4, 40, "recover n1, which has the newest log (term 4, entry 40)"},
+		{2, 60, "recover n2,"}, // n1 has entries of a deposed leader
+		{3, 49, "recover n2,"},
+		{3, 50, "recover n1,"},          // all nodes name the same one
 		{0, 40, "n1:9101 with --peers"}, // without the flag, a node reports no term
 	} {
 		other := Answer{

@@ -86,8 +86,8 @@ func (d *decision) checkOtherClusters() {
 	}
 	switch {
 	case record.Stopped != nil:
-		reason, detail := d.explainStop(*record.Stopped)
-		d.become(Stopped, reason, detail)
+		reason, problem, _ := d.explainStop(*record.Stopped)
+		d.become(Stopped, reason, problem+stepsInLog)
 	case !d.isNewlyRestored():
 	case d.Complete && d.Now.Sub(d.Started) >= d.Deadlines.Scale(firstCheck) && !d.next.Refuses():
 		record.Served = true
@@ -152,28 +152,6 @@ func (d *decision) stop(why *message.Stop) {
 	if d.next.Record.Stopped == nil {
 		d.next.Record.Stopped = why
 	}
-}
-
-func (d *decision) explainStop(stop message.Stop) (counter.Reason, string) {
-	recovery := func(others ...[]string) string {
-		return fmt.Sprintf(`"tally recover --data-dir DIR --replace=%s"`, strings.Join(offer([]string{Short(d.ClusterID)}, slices.Concat(others...)), ","))
-	}
-	other, named := []string{stop.Cluster}, d.next.Record.Replaces
-	switch stop.Cause {
-	case message.StopUndeclared:
-		return counter.ReasonOldCluster, fmt.Sprintf(`%s will not serve, because an earlier release has restored it, and it has never served; `+
-			`stop it, and run %s for it; if nodes of the old cluster can return, add that cluster's ID to the list`, d.ID, recovery(named))
-	case message.StopRefused:
-		return counter.ReasonOldCluster, fmt.Sprintf(`%s was restored or recovered, and will not serve, because %s at %s was running in cluster %s at its first start; `+
-			`if that cluster serves and you want to keep it, stop %[1]s and run "tally set-aside --data-dir DIR" for it; `+
-			`to replace that cluster, or if you have restored several nodes and none serves, stop the old nodes and run "tally set-aside --data-dir DIR" for each, then stop %[1]s, run %[5]s for it, and start all nodes; `+
-			`if that cluster is unrelated, and this machine was one of its members, remove that member with "tally remove", wait 30 seconds for its last calls, then stop %[1]s, run %[6]s for it, and start it`,
-			d.ID, stop.Node, stop.Address, stop.Cluster, recovery(other, named), recovery(without(named, stop.Cluster)))
-	}
-	return counter.ReasonReplaced, fmt.Sprintf(`%s serves no clients, because a restore or recovery has replaced its cluster with cluster %s of %s at %s; `+
-		`to keep the new cluster, stop %[1]s and the other old nodes, and run "tally set-aside --data-dir DIR" for each; `+
-		`to keep the old cluster, stop all nodes, set the new ones aside, and run %[5]s for the old node with the newest log; `+
-		`either way, the writes that only the other cluster has are lost`, d.ID, stop.Cluster, stop.Node, stop.Address, recovery(other, named))
 }
 
 // successors returns the answers of the nodes whose cluster replaces one that was set aside here, or the same

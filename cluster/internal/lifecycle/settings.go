@@ -34,8 +34,8 @@ func (d *decision) checkNewAddresses() error {
 	if gained := without(d.listed(), d.next.Record.Accepted...); len(gained) > 0 && d.isOnlyMember() && !isReplacement {
 		if a, found := find(d.Hellos, func(a Answer) bool { return slices.Contains(gained, a.Address) && d.isUnrelated(a) }); found {
 			return fmt.Errorf(`%s has data of cluster %s, but its settings name %s at %s, which belongs to cluster %s; first find out which one has the real data; `+
-				`if %[1]s has, correct --join, --initial-cluster or --peers, or stop %[3]s; otherwise run "tally set-aside --data-dir DIR" for %[1]s`,
-				d.ID, Short(d.ClusterID), a.Hello.NodeID, a.Address, Short(a.Hello.ClusterID))
+				`if %[1]s has, correct --join, --initial-cluster or --peers, or stop %[3]s; otherwise run %[6]s for %[1]s`,
+				d.ID, Short(d.ClusterID), a.Hello.NodeID, a.Address, Short(a.Hello.ClusterID), d.setAsideCommand())
 		}
 		if !d.hasAsked(gained) {
 			d.become(Checking, counter.ReasonChecking, d.ID+" is checking that its settings name no other cluster; try again in a few seconds")

@@ -45,6 +45,8 @@ type State struct {
 	// first semicolon what to do.
 	Reason counter.Reason
 	Detail string
+	// Advice is Detail with complete command lines. They contain paths, so only the log and admins may see it.
+	Advice string
 	Record Record
 
 	// SetAside is Local.SetAside, for the status, which must never wait for the disk.

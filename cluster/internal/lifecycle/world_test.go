@@ -138,7 +138,7 @@ func (l raftLog) memberAt(address string) int {
 }
 
 func (m *machine) intent() lifecycle.Intent {
-	intent := lifecycle.Intent{ID: m.id, PeerAddr: m.address}
+	intent := lifecycle.Intent{ID: m.id, PeerAddr: m.address, DataDir: "/data"}
 	switch m.layout {
 	case "initial-cluster":
 		intent.InitialCluster = []message.InitialMember{{ID: m.id, PeerAddr: m.address}}

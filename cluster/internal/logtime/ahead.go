@@ -46,7 +46,7 @@ func (l *AheadLog) Observe(logTimeMs int64) {
 	case l.warned.IsZero() || time.Since(l.warned) >= aheadLogInterval:
 		l.warned = time.Now()
 		l.Logger.Warn("log time is ahead of the clocks, so counters can expire early and new idempotency keys can be refused; "+
-			"if the clocks are behind, correct them; if they are right, wait for twice the difference, or restore a new backup with \"tally restore --reset-time\" (docs/operating/backup.md#a-clock-was-ahead)",
+			"if the clocks are behind, correct them; if they are right, wait for twice the difference, or restore a new backup with --reset-time (docs/operating/backup.md#a-clock-was-ahead)",
 			"ahead", ahead.String(), "clocks", counter.TimeText(l.Clock.AgreedMs()))
 	}
 }

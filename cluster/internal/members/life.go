@@ -269,7 +269,7 @@ func (l *Life) log(previous, state *lifecycle.State) {
 	isDue := state.Detail != l.logged && time.Since(l.loggedAt) >= lifeLogInterval
 	switch {
 	case state.Refusal() != "" && (isDue || state.Reason != previous.Reason):
-		l.Logger.Warn("this node serves no clients until an operator acts", "node", l.Raft.ID, "reason", state.Detail)
+		l.Logger.Warn("this node serves no clients until an operator acts", "node", l.Raft.ID, "reason", state.Advice)
 	case state.Conflict != "" && previous.Conflict == "":
 		l.Logger.Warn("another cluster runs beside this one; run tally check", "node", l.Raft.ID, "reason", state.Conflict)
 		return
@@ -277,9 +277,9 @@ func (l *Life) log(previous, state *lifecycle.State) {
 		l.Logger.Info("this node has checked for other clusters, and now serves clients", "node", l.Raft.ID)
 	case state.Reason == counter.ReasonNoPlace && isDue && l.facts.Complete:
 		if l.Peers != nil { // also a member that has lost its leader
-			l.Logger.Info("waiting for the peers", "node", l.Raft.ID, "reason", state.Detail)
+			l.Logger.Info("waiting for the peers", "node", l.Raft.ID, "reason", state.Advice)
 		} else {
-			l.Logger.Info("not in a cluster yet", "node", l.Raft.ID, "reason", state.Detail)
+			l.Logger.Info("not in a cluster yet", "node", l.Raft.ID, "reason", state.Advice)
 		}
 	case l.facts.Outcome != nil && l.facts.Outcome.Kind == lifecycle.AskToJoin && l.facts.Outcome.Err == nil:
 		l.Logger.Info("joined the cluster", "node", l.Raft.ID)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"tally/internal/backup/objstore"
+	"tally/internal/encoding/hint"
 )
 
 // How long an answer of RefuseBootstrap is used, if the store has failed and if it has answered.
@@ -28,7 +29,7 @@ func (w *Writer) RefuseBootstrap(ctx context.Context) string {
 	if time.Now().Before(w.guard.until) {
 		return w.guard.refusal
 	}
-	location := w.config.Location
+	location, previous := w.config.Location, w.guard.refusal
 	files, err := w.config.Store.List(ctx, "")
 	names, restorable := seriesNames(files), false
 	if err == nil {
@@ -39,10 +40,15 @@ func (w *Writer) RefuseBootstrap(ctx context.Context) string {
 		w.guard.until = time.Now().Add(guardRetry)
 		w.guard.refusal = fmt.Sprintf("cannot see whether %s has the archive of an earlier cluster (%v); correct the settings, or start without --backup-to", location, err)
 	} else if restorable {
-		w.guard.refusal = fmt.Sprintf(`this node is empty, but %[1]s has the archive of an earlier cluster (%[2]s); `+
-			`to get its data back, stop the nodes and run %[3]s on one of them, `+
-			`or with --peers add --restore-from %[1]s; `+
-			`to start anew, give --backup-to another prefix or directory`, location, strings.Join(names, ", "), restoreAdvice(location, names))
+		const text = `this node is empty, but %[1]s has the archive of an earlier cluster (%[2]s); ` +
+			`to get its data back, stop the nodes and on this one run %[3]s, ` +
+			`or with --peers add --restore-from %[1]s; ` +
+			`to start anew, give --backup-to another prefix or directory`
+		series := strings.Join(names, ", ")
+		w.guard.refusal = fmt.Sprintf(text, location, series, "the command in this node's log")
+		if w.guard.refusal != previous { // probes see the refusal, so only the log names the data directory
+			w.config.Logger.Warn(fmt.Sprintf(text, location, series, w.restoreAdvice(names)))
+		}
 	} else if len(names) > 0 {
 		w.guard.refusal = fmt.Sprintf(`this node is empty, and %s has the folders of an earlier cluster (%s), but no backup in them; `+
 			`if a versioned bucket still has the deleted objects, remove their delete markers; `+
@@ -53,16 +59,17 @@ func (w *Writer) RefuseBootstrap(ctx context.Context) string {
 
 // restoreAdvice returns the command that restores the archive on an empty disk, which does not show what to
 // replace. Each series is named after a cluster that has used this archive, so the command names them all.
-func restoreAdvice(location string, series []string) string {
+func (w *Writer) restoreAdvice(series []string) string {
 	var ids []string
 	for _, name := range series {
 		ids = append(ids, fmt.Sprintf("%.8s", name))
 	}
-	flags := fmt.Sprintf("--replace=%s --node-id ID --data-dir DIR", strings.Join(slices.Compact(ids), ","))
+	location := w.config.Location
+	flags := fmt.Sprintf("--replace=%s %s", strings.Join(slices.Compact(ids), ","), w.config.RestoreFlags)
 	if len(series) > 1 {
-		return fmt.Sprintf(`"tally restore %s/SERIES %s" for the series that you want`, strings.TrimSuffix(location, "/"), flags)
+		return fmt.Sprintf(`"tally restore %s/SERIES %s" for the series that you want`, hint.ShellWord(strings.TrimSuffix(location, "/")), flags)
 	}
-	return fmt.Sprintf(`"tally restore %s %s"`, location, flags)
+	return fmt.Sprintf(`"tally restore %s %s"`, hint.ShellWord(location), flags)
 }
 
 // hasObjects reports whether any of the folders has an object. Some services keep listing a folder

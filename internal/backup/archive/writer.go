@@ -56,6 +56,8 @@ type Config struct {
 	Store    Store
 	Location string // of the store, for messages
 	DataDir  string // of the node
+	// RestoreFlags complete the command line that restores the archive on this node.
+	RestoreFlags string
 	// Interval is the longest time for which a change waits for its upload.
 	Interval time.Duration
 	// Keep is how far back a state can be restored.

@@ -489,7 +489,7 @@ func TestEmptyNodesNeitherStartAnewNorRestoreUnasked(t *testing.T) {
 				}
 				wantWaiting("cannot see whether", errAway.Error())
 				store.inject(nil)
-				wantWaiting(series, "tally restore the-archive", "to start anew")
+				wantWaiting(series, "the command in this node's log", "to start anew")
 
 				anew := newMemory()
 				for _, n := range c.Nodes() {

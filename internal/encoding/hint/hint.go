@@ -1,4 +1,4 @@
-// Package hint words the parts of error messages that repeat what a client has sent.
+// Package hint words the parts of error messages that repeat what a client or an operator has entered.
 package hint
 
 import (

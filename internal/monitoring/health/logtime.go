@@ -19,7 +19,7 @@ func (j *judge) logTime() {
 	switch {
 	case ahead >= keyAgeMax:
 		j.critical(code, text+", and writes with UUIDv7 keys from correct clocks are refused",
-			`if the clocks are behind, correct them; if they are right, restore a new backup with "tally restore --reset-time", as in docs/operating/backup.md#a-clock-was-ahead`)
+			`if the clocks are behind, correct them; if they are right, restore a new backup with --reset-time, as in docs/operating/backup.md#a-clock-was-ahead`)
 	case ahead > 0:
 		j.warning(code, text, next)
 	}

@@ -181,7 +181,7 @@ func (h *handshake) check(remote Hello) error {
 		}
 		return h.refuse(refusedCluster, remote.NodeID, fmt.Sprintf(
 			"%s belongs to cluster %s and %s to cluster %s; check the peer addresses, or start the one in the wrong cluster with an empty data directory; "+
-				"after a restore, stop the node of the old cluster, and run tally set-aside for it",
+				"after a restore, stop the node of the old cluster, and set its data aside",
 			h.self.NodeID, h.self.ClusterID, remote.NodeID, remote.ClusterID))
 	case config.Admit == nil:
 		return nil

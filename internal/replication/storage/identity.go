@@ -103,7 +103,7 @@ func damaged(format string, arguments ...any) error {
 	return fmt.Errorf("%w: %s%s", ErrDamaged, fmt.Sprintf(format, arguments...), damagedAdvice)
 }
 
-const damagedAdvice = "; the node must not vote again under this ID: if a quorum of the voters is running, remove it from the cluster, then join it under a new ID with an empty data directory; otherwise keep all data directories, and run tally recover"
+const damagedAdvice = "; the node must not vote again under this ID: if a quorum of the voters is running, remove it from the cluster, then join it under a new ID with an empty data directory; otherwise keep all data directories, and recover a node"
 
 // identityStore wraps an IdentityStore, so that every call goes through the guard.
 type identityStore struct {

@@ -54,14 +54,16 @@ func Create(config Config, fill func(*Store) error) (err error) {
 	case err != nil:
 		return err
 	case exists && !d.hasOnlyWaited(identity):
-		return fmt.Errorf("%w: it holds the data of %s; %s; if it is already restored, just start the node", ErrNotEmpty, identity.NodeID, notEmptyAdvice)
+		return fmt.Errorf("%w: it holds the data of %s; %s; if it is already restored, just start the node", ErrNotEmpty, identity.NodeID, notEmptyAdvice(config.Dir))
 	case !exists && found != "":
-		return fmt.Errorf("%w: it has %s; %s", ErrNotEmpty, found, notEmptyAdvice)
+		return fmt.Errorf("%w: it has %s; %s", ErrNotEmpty, found, notEmptyAdvice(config.Dir))
 	}
 	return replace(config, fill)
 }
 
-const notEmptyAdvice = `choose a new or an empty directory, or run "tally set-aside" on every machine first`
+func notEmptyAdvice(dir string) string {
+	return "choose a new or an empty directory, or first set the data aside on every machine, here with " + setAsideCommand(dir)
+}
 
 // hasOnlyWaited reports whether the node has never entered a cluster or confirmed a bootstrap, so that
 // nothing is lost with its files.

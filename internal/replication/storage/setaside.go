@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"tally/internal/encoding/hint"
 	"tally/internal/system/filemode"
 )
 
@@ -28,7 +29,12 @@ const (
 	movingDir = setAsideDir + "/unfinished"
 )
 
-var errMoving = errors.New(`"tally set-aside" was interrupted, and has moved only a part of the data; run it again to finish`)
+var errMoving = errors.New("set-aside was interrupted, and has moved only a part of the data")
+
+// setAsideCommand returns the command line that sets dir aside, in quotation marks.
+func setAsideCommand(dir string) string {
+	return `"tally set-aside --data-dir ` + hint.ShellWord(dir) + `"`
+}
 
 // SetAside moves everything in the data directory of a stopped node into a new folder below "old", and
 // returns that folder, or "" if there was nothing to move. It deletes nothing, and also accepts corrupt
@@ -75,14 +81,14 @@ func CheckSetAside(dir string) (err error) {
 	identity, _, err := (&identityFileStore{dir: dir}).Load()
 	switch {
 	case errors.Is(err, ErrDamaged), errors.Is(err, ErrOldFormat):
-		return errors.New(`it holds data that this version cannot use; run "tally set-aside"`)
+		return fmt.Errorf("it holds data that this version cannot use; run %s", setAsideCommand(dir))
 	case err != nil:
 		return err
 	case identity.ClusterID != "":
-		return fmt.Errorf(`it holds the data of %s in cluster %s; stop the node and run "tally set-aside", unless this is the one node that you have restored, or it has already joined that one`,
-			identity.NodeID, identity.ClusterID)
+		return fmt.Errorf(`it holds the data of %s in cluster %s; stop the node and run %s, unless this is the one node that you have restored, or it has already joined that one`,
+			identity.NodeID, identity.ClusterID, setAsideCommand(dir))
 	case !isSetAside(dir):
-		return errors.New(`its data was not set aside; stop the node and run "tally set-aside"`)
+		return fmt.Errorf("its data was not set aside; stop the node and run %s", setAsideCommand(dir))
 	}
 	return nil
 }
@@ -135,7 +141,7 @@ func isSetAside(dir string) bool {
 // checkMoved returns errMoving if SetAside was interrupted.
 func checkMoved(dir string) error {
 	if _, err := os.Lstat(filepath.Join(dir, movingDir)); err == nil {
-		return errMoving
+		return fmt.Errorf("%w; run %s to finish", errMoving, setAsideCommand(dir))
 	}
 	return nil
 }

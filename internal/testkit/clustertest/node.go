@@ -78,7 +78,7 @@ func (n *Node) TryStart() error {
 func (n *Node) configLocked(p *process) server.Config {
 	config := server.Default()
 	config.NodeID = n.ID
-	config.DataDir = n.ID
+	config.DataDir = "/data/" + n.ID // only for messages
 	config.HTTPAddr = n.ID + ":8101"
 	config.PeerAddr = n.ID + ":9101"
 	config.Insecure = true
