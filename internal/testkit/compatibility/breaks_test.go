@@ -19,6 +19,7 @@ type intendedBreak struct {
 var intendedBreaks = map[string][]intendedBreak{
 	"TestGo":      {{"(*Client).WithdrawAll", "`WithdrawAll` takes no keys"}},
 	"TestOpenAPI": {{".sum is always present", "`RankingPage.sum` is optional"}},
+	"TestPython":  {{"Client.set returns None", "Python's `set` returns"}},
 }
 
 // report fails unless the breaks that a test has found are exactly its intendedBreaks.

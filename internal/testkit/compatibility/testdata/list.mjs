@@ -43,7 +43,7 @@ function listDeclarations(file) {
       for (const [word] of properties.matchAll(/\w+(?=\??[:(])/g)) console.log(at, word)
       for (const [literal] of line.matchAll(/'[^']*'/g)) console.log(at, literal)
     }
-    const bases = body.match(/^\w+ extends ([\w, ]+) \{/)?.[1].split(', ') ?? []
+    const bases = body.match(/^\w+ extends ([\w<>, ]+) \{/)?.[1].split(', ') ?? []
     for (const base of visible.filter(({ name }) => bases.includes(name))) list(path, base.body)
   }
   for (const { name, body } of declarations) list(`${file}: ${name}`, body)
