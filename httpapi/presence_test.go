@@ -269,8 +269,9 @@ func TestOnlySilentSocketsWithAPresenceArePinged(t *testing.T) {
 		countPings := func(c *socketClient, every int64) *atomic.Int64 {
 			pings := new(atomic.Int64)
 			go func() {
-				for frame, err := ws.ReadFrame(c.raw); err == nil; frame, err = ws.ReadFrame(c.raw) {
-					if frame.Header.OpCode == ws.OpPing && pings.Add(1)%every == 0 {
+				for header, err := ws.ReadHeader(c.raw); err == nil; header, err = ws.ReadHeader(c.raw) {
+					_, _ = io.CopyN(io.Discard, c.raw, header.Length) // after an error, the next read fails too
+					if header.OpCode == ws.OpPing && pings.Add(1)%every == 0 {
 						_, _ = c.raw.Write(ws.MustCompileFrame(ws.MaskFrame(ws.NewPongFrame(nil))))
 					}
 				}
