@@ -39,7 +39,8 @@ func TestNamedBlocksAreRun(t *testing.T) {
 		content, err := os.ReadFile(test)
 		check(t, err)
 		for _, use := range blockUse.FindAllStringSubmatch(strings.ReplaceAll(string(content), "&&", "\n"), -1) {
-			if delete(unused, use[1]); pages[use[1]] == "" {
+			delete(unused, use[1])
+			if pages[use[1]] == "" {
 				t.Errorf("%s runs the block %s, but no page has the line <!-- block: %[2]s -->", test, use[1])
 			}
 		}

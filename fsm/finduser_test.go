@@ -30,7 +30,8 @@ func TestSearchFindsWhatTheExactLookupFinds(t *testing.T) {
 			for page := (counter.NamePage{More: true}); page.More; got = append(got, page.Names...) {
 				page = n.FindContributions(user, page.Cursor, 1+r.IntN(20))
 			}
-			if slices.SortFunc(got, compareNames); !slices.Equal(got, want) {
+			slices.SortFunc(got, compareNames)
+			if !slices.Equal(got, want) {
 				t.Fatalf("seed %d, user %q: found %v, want %v", seed, user, got, want)
 			}
 			found += len(got)

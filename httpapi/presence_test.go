@@ -334,7 +334,8 @@ func TestWaitingAudienceIsCountedWithinASecond(t *testing.T) {
 			for _, c := range viewers {
 				c.want(`"changed"`, `"ttl"`)
 			}
-			if wantViewers(t, s.node, "live:2", 3); time.Since(opened) > time.Second {
+			wantViewers(t, s.node, "live:2", 3)
+			if time.Since(opened) > time.Second {
 				t.Errorf("the viewers were told after %v", time.Since(opened))
 			}
 

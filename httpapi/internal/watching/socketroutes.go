@@ -61,7 +61,8 @@ func (r *routes) remove(one *route) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	sockets := r.byProxy[one.proxy]
-	if sockets.Remove(one.opened); sockets.Len() == 0 {
+	sockets.Remove(one.opened)
+	if sockets.Len() == 0 {
 		delete(r.byProxy, one.proxy)
 	}
 }

@@ -58,7 +58,8 @@ func TestEverySequenceOfTabs(t *testing.T) {
 				case step == '+':
 					tabs, gone = append(tabs, leader.enter(t, r, "ann")), false
 				case step == '.':
-					if time.Sleep(scanInterval + 3*roundTrip); gone {
+					time.Sleep(scanInterval + 3*roundTrip)
+					if gone {
 						want, gone = want+1, false
 					}
 				case len(tabs) > 0:
