@@ -28,8 +28,8 @@ func TestReadmeNamesNoVersion(t *testing.T) {
 
 // TestReadmeHasTheBenchmarksFigures checks that each row of the README's table begins a row of the benchmarks.
 func TestReadmeHasTheBenchmarksFigures(t *testing.T) {
-	const heading = "| job | Tally | Redis |"
-	_, rest, found := strings.Cut(read(t, "../README.md"), heading+"\n|---|---|---|\n")
+	const heading = "| job | Tally | Redis | ratio |"
+	_, rest, found := strings.Cut(read(t, "../README.md"), heading+"\n|---|---|---|---|\n")
 	benchmarks := read(t, "reference/benchmarks.md")
 	if !found || !strings.Contains(benchmarks, heading) {
 		t.Fatalf("README.md and the benchmarks must both have a table with the heading %s", heading)
