@@ -42,8 +42,15 @@ func (p *post) visit(random *rand.Rand) []counter.Operation {
 	}
 }
 
-// TestUndoUnderTraffic deletes a prefix in several steps while visitors count, and follows the manual.
-func TestUndoUnderTraffic(t *testing.T) {
+// archivedNode is a node with an archive, and the operator's shell beside it.
+type archivedNode struct {
+	calls       *client.Client
+	logPath     string
+	shell       func(commands string)
+	awaitUpload func()
+}
+
+func startArchivedNode(t *testing.T) archivedNode {
 	need.Slow(t)
 	dir := t.TempDir()
 	log, err := os.Create(filepath.Join(dir, "log"))
@@ -73,22 +80,61 @@ func TestUndoUnderTraffic(t *testing.T) {
 			return err == nil && status.Archive.Revision >= now.Revision
 		})
 	}
+	return archivedNode{calls: calls, logPath: log.Name(), shell: shell, awaitUpload: awaitUpload}
+}
 
-	posts, stop := startVisitors(t, calls)
+// TestUndoDeletedCounter follows the manual after the delete of one counter that has contributions.
+func TestUndoDeletedCounter(t *testing.T) {
+	node := startArchivedNode(t)
+	like := func(group string, users ...string) {
+		for _, user := range users {
+			if _, err := node.calls.Contribute(t.Context(), group, user, map[string]int64{"likes": 1}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	like("post:1", "ann", "007", "Иван")
+	like("post:10", "ann")
+	node.shell("tally increase post:1 likes=100 views=800 && tally increase post:10 likes=5")
+	node.awaitUpload()
+	deleted, err := node.calls.Delete(t.Context(), "post:1", "likes")
+	if err != nil {
+		t.Fatal(err)
+	}
+	like("post:1", "007", "bob")
+	node.awaitUpload()
+
+	recipe := strings.Join(manual.Blocks(t, "../../docs/operating/backup.md", "Correct a wrong value", "bash"), "")
+	recipe = strings.Replace(recipe, "--until 20", fmt.Sprint("--until ", deleted.Revision-1), 1)
+	node.shell(recipe + recipe)
+	like("post:1", "ann", "007", "Иван")
+
+	for group, want := range map[string][2]int64{"post:1": {104, 800}, "post:10": {6, 0}} {
+		reading, err := node.calls.Get(t.Context(), group)
+		if got := [2]int64{reading.Value("likes"), reading.Value("views")}; err != nil || got != want {
+			t.Errorf("%s has the likes and views %v, want %v: %v", group, got, want, err)
+		}
+	}
+}
+
+// TestUndoUnderTraffic deletes a prefix in several steps while visitors count, and follows the manual.
+func TestUndoUnderTraffic(t *testing.T) {
+	node := startArchivedNode(t)
+	posts, stop := startVisitors(t, node.calls)
 	defer stop()
-	awaitUpload()
-	shell("tally delete --prefix post:")
-	awaitUpload()
-	steps := findInFile(t, log.Name(), `action=delete-groups .* revision=(\d+)`)
+	node.awaitUpload()
+	node.shell("tally delete --prefix post:")
+	node.awaitUpload()
+	steps := findInFile(t, node.logPath, `action=delete-groups .* revision=(\d+)`)
 	if len(steps) < 2 {
 		t.Fatalf("the delete took %d steps", len(steps))
 	}
 	recipe := strings.Join(manual.Blocks(t, "../../docs/operating/backup.md", "Undo a mistake", "sh"), "")
-	shell(fmt.Sprintf("FIRST=%s LAST=%s\n%s%[3]s", steps[0][1], steps[len(steps)-1][1], recipe))
+	node.shell(fmt.Sprintf("FIRST=%s LAST=%s\n%s%[3]s", steps[0][1], steps[len(steps)-1][1], recipe))
 	stop()
 
 	for _, p := range posts {
-		reading, err := calls.Get(t.Context(), p.group)
+		reading, err := node.calls.Get(t.Context(), p.group)
 		missing := map[string]int64{"views": p.views}
 		for _, choice := range p.votes {
 			missing[choice]++
