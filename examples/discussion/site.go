@@ -54,7 +54,8 @@ func (s Site) write(ctx context.Context, user string, operations ...counter.Oper
 
 // Ban stops the user's writes, and then removes their votes, reactions and follows.
 func (s Site) Ban(ctx context.Context, user string) error {
-	if _, err := s.Tally.Set(ctx, "ban:"+user, map[string]int64{"banned": 1}); err != nil {
+	forever := client.Expire(counter.Expiry{Rule: counter.ExpireNever}) // an earlier ban may have a TTL
+	if _, err := s.Tally.Set(ctx, "ban:"+user, map[string]int64{"banned": 1}, forever); err != nil {
 		return err
 	}
 	_, err := s.Tally.WithdrawAll(ctx, user)

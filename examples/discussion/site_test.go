@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"tally/client"
 	"tally/counter"
 	"tally/internal/testkit/need"
 	"tally/internal/testkit/recipetest"
@@ -239,6 +240,19 @@ func TestFollowers(t *testing.T) {
 	check(t, errors.Join(err, compareRanks(page.Entries, map[string]int64{"ann": 1, "bob": 1}, 2)))
 	page, err = site.Tally.Contributors(ctx, "user:bob", "following", counter.RankQuery{})
 	check(t, errors.Join(err, compareRanks(page.Entries, map[string]int64{"author": 1}, 1)))
+}
+
+func TestBanOutlastsAnEarlierTemporaryBan(t *testing.T) {
+	need.Slow(t)
+	node, ctx := servertest.Start(t), t.Context()
+	site := Site{node.Client()}
+	_, err := site.Tally.Set(ctx, "ban:spammer", map[string]int64{"banned": 1}, client.TTL(24*time.Hour))
+	check(t, err)
+	check(t, site.Ban(ctx, "spammer"))
+	node.Advance(25 * time.Hour)
+	if err := site.Follow(ctx, "spammer", "author", true); !errors.Is(err, ErrBanned) {
+		t.Errorf("a write on the day after the ban: %v", err)
+	}
 }
 
 func TestNoVoteSurvivesABan(t *testing.T) {

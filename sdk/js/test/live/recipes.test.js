@@ -201,6 +201,7 @@ test('a room that is still open', needsCluster, async (t) => {
       ['2027-01-03T18:15:00Z', 'Asia/Kathmandu', 'board:2027-01-04T0+05:45 board:2027-01-04 board:2027-W1'],
       ['2030-01-07T03:00:00Z', 'America/St_Johns', 'board:2030-01-06T23-03:30 board:2030-01-06 board:2030-W1'],
     ]) assert.equal(Object.values(boardsAt(time, zone)).join(' '), names)
+    for (const time of ['2030-01-06 17:30:00', 1893951000, null]) assert.throws(() => boardsAt(time, 'Asia/Shanghai'), /needs a time zone/)
   })
 })
 
