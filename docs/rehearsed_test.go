@@ -13,7 +13,7 @@ import (
 var (
 	blockLabel = regexp.MustCompile("<!-- block: (\\S+) -->\n( *```)?")
 	// blockUse matches the calls with which scripts run a block, and the constants of the chart's test.
-	blockUse = regexp.MustCompile(`(?m)^[^#\n]*?\b(?:(?:documented|stops|paste_and_leave)(?: \d| "\S+")?|adapted|together|block|block =) "?([a-z]+(?:-[a-z]+)+)`)
+	blockUse = regexp.MustCompile(`(?m)^[^#\n]*?\b(?:(?:documented|replaces|stops|paste_and_leave)(?: \d| "\S+")?|adapted|together|block|block =) "?([a-z]+(?:-[a-z]+)+)`)
 )
 
 // TestNamedBlocksAreRun notices at once what the slow tests that run blocks by name would notice much later,

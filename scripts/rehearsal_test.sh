@@ -119,7 +119,7 @@ restore_last_night() {
   stops 1 fetch-a-backup # with a wrong ID, it must keep the file
 
   set_aside 1 2 3 1 # and once more
-  documented 1 restore-one-node
+  replaces 1 restore-one-node
   start_others 2 3
   shell 1 'tally get shop credit'
   printed '^777$'
@@ -142,7 +142,7 @@ restore_point_in_time() {
   await "the archive has that time" archive_reaches "$time"
   series=$(tail -n 1 "$work/series" | cut -f 1)
   set_aside "${members[@]}"
-  documented "$first" restore-from-archive SERIES "$series" TIME "$(date -u -d "@$time" +%FT%TZ)"
+  replaces "$first" restore-from-archive SERIES "$series" TIME "$(date -u -d "@$time" +%FT%TZ)"
   start_others "${members[@]:1}"
   shell "$first" 'tally get shop credit'
   printed '^888$'
@@ -162,7 +162,7 @@ recover_from_survivor() {
   discard 2
   discard 3
   open_new_shells
-  documented 1 recover-a-survivor
+  replaces 1 recover-a-survivor
   counting_continues
   add_machine 2 n2 "" 1
   add_machine 3 n3 "" 1 2
@@ -270,7 +270,7 @@ reset_time() {
   kept="$least $(($(last_count) + 1))"
   counting_continues
   set_aside "${members[@]}"
-  documented "$first" reset-time
+  replaces "$first" reset-time
   start_others "${members[@]:1}"
 }
 
@@ -495,6 +495,16 @@ documented() { # $1: number of the machine, then the arguments of adapted
   local commands
   commands=$(adapted "${@:2}")
   quietly try "$1" "trap FAILED=1 ERR; $commands"$'\n''exit $(($? || FAILED))'
+}
+
+# replaces runs a block that has --replace. If the command asks for IDs, it takes the first offer.
+replaces() { # $1: number of the machine, then the arguments of adapted
+  local commands
+  commands=$(adapted "${@:2}")
+  if ! try "$1" "$commands" >"$work/out" 2>&1; then
+    printed 'needs IDs, because an earlier restore or recovery'
+    documented "$@" --replace "$(grep -oE -- '--replace=[0-9a-f,]+' "$work/out" | head -n 1)"
+  fi
 }
 
 # stops expects a block to fail.

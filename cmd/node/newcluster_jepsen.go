@@ -55,11 +55,12 @@ func beginCluster(command, dir string) error {
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(applyAll(store, machine), store.Close(), j.NewCluster()); err != nil {
+		identity, _, err := store.Identity.Load()
+		if err := errors.Join(err, applyAll(store, machine), store.Close(), j.NewCluster()); err != nil {
 			return err
 		}
 		// With force, because proxies may listen at the addresses of the lost members.
-		recovered, err := server.Recover(context.Background(), dir, server.Purpose{Replace: true}, true)
+		recovered, err := server.Recover(context.Background(), dir, server.Purpose{Replace: true, IDs: []string{identity.ClusterID}}, true)
 		fmt.Println(recovered.Contents.Index)
 		return err
 	}

@@ -123,7 +123,8 @@ If several nodes are left, run it for each, and compare the rows "last entry". S
 term there, or with the highest index if the terms are equal.
 
 ` + purposeHelp + `
-A list of IDs must include the node's own cluster. Stop all nodes first, because --replace is refused while another member can be reached.
+After an earlier restore or recovery, the command may ask for IDs. List the node's own cluster, and each one whose nodes can return.
+Stop all nodes first, because --replace is refused while another member can be reached.
 
 If the data is corrupt, the command says what it can keep and what it would drop, and continues only with --force.
 

@@ -8,7 +8,7 @@ skip_one_set_aside() {
   take_backup
   set_aside 1 2
   await "the forgotten node has no leader" has_no_leader 3
-  documented 1 restore-one-node
+  replaces 1 restore-one-node
   await "the old node says what to do" log_says 3 'has replaced its cluster.*tally set-aside'
   refuses_writes 3 'has replaced its cluster'
   stops 3 start-other-nodes
@@ -25,7 +25,7 @@ skip_two_set_asides() {
   take_backup
   set_aside 1
   counting_continues
-  paste_and_leave 1 restore-one-node
+  paste_and_leave 1 restore-one-node --replace "$(replace_last_folder 1)"
   restore=$!
   await "the restored node names an old one" status_says 1 'will not serve, because n[23] at'
   for n in 2 3; do
@@ -56,7 +56,7 @@ skip_first_set_aside() {
   printed 'on every machine, here with "tally set-aside --data-dir /'
 
   set_aside 1
-  documented 1 restore-one-node
+  replaces 1 restore-one-node
   stops 3 start-other-nodes
   printed 'holds the data of n3'
   shell 3 'systemctl start --no-block tally' # as after a reboot
@@ -72,7 +72,7 @@ old_majority_returns() {
   become_admin
   await "n1 leads" try 1 'tally transfer-leader n1'
   for n in 2 3; do shell "$n" 'systemctl stop tally'; done
-  documented 1 recover-a-survivor
+  replaces 1 recover-a-survivor
   counting_continues
   for n in 2 3; do shell "$n" 'systemctl start --no-block tally'; done
   for n in 2 3; do
@@ -102,18 +102,18 @@ skip_restore() {
   stops 1 restore-one-node
   printed 'stop it first'
   shell 1 'systemctl stop tally'
-  documented 1 restore-one-node
+  replaces 1 restore-one-node
   for n in 0 1; do wait "${starts[n]}" || fail "step 3 did not succeed after the restore"; done
 }
 
 repeat_restore() {
   take_backup
   set_aside 1 2 3
-  documented 1 restore-one-node
+  replaces 1 restore-one-node
   counting_continues
   stops 1 restore-one-node
   cp "$work/1/root/root/tally.backup" "$work/2/root/root/"
-  paste_and_leave 2 restore-one-node
+  paste_and_leave 2 restore-one-node --replace "$(replace_last_folder 2)"
   await "the second restored node names the first" status_says 2 'will not serve, because n1 at 10.0.0.1:9101'
   refuses_writes 2 'n1 at'
   set_aside 2
@@ -138,7 +138,7 @@ go_back() {
   await "the client has left" grep 10.0.0.254:1 "$work/refusal"
   set_aside 1 2 3
   for n in 1 2 3; do shell "$n" 'mv last-folder right-folder; rm old-checksums'; done
-  documented 1 restore-one-node
+  replaces 1 restore-one-node
   start_others 2 3
   revision=$(revision_of_shop)
 
@@ -146,7 +146,7 @@ go_back() {
   : >"$work/last-entries"
   for n in 1 2 3; do
     documented "$n" go-back-to-old-data FOLDER "$(basename "$(<"$work/$n/root/root/right-folder")")"
-    documented "$n" recover-another-survivor
+    replaces "$n" recover-another-survivor
     sed -n -E "s/^last entry\tterm ([0-9]+), index ([0-9]+)$/\1 \2 $n/p" "$work/out" >>"$work/last-entries"
   done
   best=$(sort -n -k 1,1 -k 2,2 "$work/last-entries" | tail -n 1 | cut -d ' ' -f 3)
@@ -169,6 +169,9 @@ take_backup() {
   kept="$least $(($(last_count) + 1))"
   counting_continues
 }
+
+# replace_last_folder prints the flag that names the cluster which was last set aside on a machine.
+replace_last_folder() { sed -E 's/.*-cluster-([0-9a-f]{8}).*/--replace=\1/' "$work/$1/root/root/last-folder"; }
 
 # paste_and_leave runs a block that does not return yet, in a terminal of its own.
 paste_and_leave() { # $1: number of the machine, then the arguments of adapted

@@ -30,7 +30,7 @@ func (d *decision) advise() string {
 		}
 		return strings.Replace(detail, restoreInLog, fmt.Sprintf(`; for this node, run "tally restore BACKUP %s %s"`, replace, d.RestoreFlags), 1)
 	case d.next.Lost != "" && d.hasData():
-		return strings.Replace(detail, recoverInLog, fmt.Sprintf("; if the newest log is that of %s, run %s", d.ID, d.recoverCommand()), 1)
+		return strings.Replace(detail, recoverInLog, fmt.Sprintf("; if the newest log is that of %s, run %s", d.ID, d.recoverCommand(d.next.Record.Replaces)), 1)
 	}
 	return detail
 }

@@ -43,13 +43,15 @@ func (b *book) replaces(cluster, old int) bool {
 }
 
 // noteCommand checks that the newest cluster replaces exactly the typed IDs. Without IDs, it must replace the
-// cluster that has run here last, and none that has no data here.
+// cluster that has run here last, all that this one has replaced, and none that has no data here.
 func (w *world) noteCommand(i int, typed lifecycle.Purpose, replaces []string, began uint64) {
 	b, m := &w.book, &w.machines[i]
 	b.declared[w.clusters], b.began[w.clusters], b.founder[w.clusters] = replaces, began, m.incarnation
 	isRight := slices.Equal(replaces, typed.IDs)
 	if typed.Replace && len(typed.IDs) == 0 {
-		isRight = slices.Contains(replaces, m.residents()[0].ID) && !slices.ContainsFunc(replaces, func(id string) bool {
+		last := m.residents()[0]
+		isSpared := func(id string) bool { return !slices.Contains(replaces, id) }
+		isRight = !isSpared(last.ID) && !slices.ContainsFunc(last.Replaces, isSpared) && !slices.ContainsFunc(replaces, func(id string) bool {
 			return !slices.ContainsFunc(m.residents(), func(r lifecycle.Resident) bool { return r.ID == id })
 		})
 	}

@@ -1,6 +1,7 @@
 package lifecycle_test
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/hashicorp/raft"
@@ -78,6 +79,17 @@ func (w *world) recover(i int, typed lifecycle.Purpose) {
 		servers: []raft.Server{{ID: raft.ServerID(m.id), Address: raft.ServerAddress(m.id)}},
 	}
 	w.start(i)
+}
+
+// replace recovers a node with --replace. If the command asks for IDs, it takes the longest offer.
+func (w *world) replace(i int) {
+	typed := asReplace
+	_, err := typed.Resolve(w.machines[i].origin())
+	if doubt, ok := errors.AsType[*lifecycle.PurposeError](err); ok {
+		w.noteRefusal(i, typed, err)
+		typed = naming(doubt.Choices[len(doubt.Choices)-1]...)
+	}
+	w.recover(i, typed)
 }
 
 // configure stops a node, and changes its settings.
@@ -166,7 +178,7 @@ func (w *world) followAdvice() {
 		}
 	}
 	if w.machines[first].cluster != 0 {
-		w.recover(first, asReplace)
+		w.replace(first)
 	} else {
 		w.restore(first, naming(short(production)))
 	}

@@ -51,10 +51,11 @@ func (e *PurposeError) Error() string { return e.Problem }
 
 // Resolve returns the short IDs of the clusters that the new one replaces, or a *PurposeError. These are
 // the IDs that the operator has given. Without any, they are clusters whose data lies in the directory.
-// What those have replaced in turn is only offered, because a mistaken ID would otherwise spread.
+// If those have replaced others, the operator must choose: to inherit an ID would spread a mistake, and to drop
+// it would let lost nodes serve again.
 func (p Purpose) Resolve(o Origin) ([]string, error) {
 	source := Short(o.Source)
-	related, _ := o.family(source)
+	related, gone := o.family(source)
 	isPlain := o.IsOwn || len(related) > 0 && len(without(o.residents(), related...)) == 0
 	mayCopy := !isPlain || !p.NamesOthers
 	refuse := func(problem string, choices ...[]string) ([]string, error) {
@@ -79,8 +80,9 @@ func (p Purpose) Resolve(o Origin) ([]string, error) {
 		return nil, nil
 	case len(named) == 0 && !isPlain: // a refresh of staging looks like a disaster on a spare machine
 		return refuse("--replace needs an ID, because the data directory does not show which cluster is meant", o.choices()...)
-	case len(named) == 0 && !o.IsOwn && !slices.Contains(related, source): // a second attempt looks like staging with a mistaken ID
-		return refuse("--replace needs IDs, because the data directory does not show whether the backup's cluster is to be replaced too", o.choices()...)
+	case len(named) == 0 && len(gone) > 0: // lost nodes that can return look like production after a mistaken ID
+		return refuse(fmt.Sprintf("--replace needs IDs, because an earlier restore or recovery has replaced cluster %s, "+
+			"and the data directory does not show whether that must be replaced again", strings.Join(gone, " and ")), o.choices()...)
 	case len(named) == 0:
 		named = related
 	case o.IsOwn && !slices.Contains(named, source): // its other members would keep serving the same clients

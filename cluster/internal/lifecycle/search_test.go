@@ -61,7 +61,7 @@ func (l *eventList) addCommands(i int) {
 	l.add("restore"+name+" --replace=OWN", isLater, func(w *world) { w.restore(i, naming(short(w.machines[i].cluster))) })
 	l.add("recover"+name+" --replace=A", isLater, func(w *world) { w.recover(i, naming(short(production))) })
 	l.add("restore"+name+" --copy", isFree, func(w *world) { w.restore(i, asCopy) })
-	l.add("recover"+name+" --replace", hasData, func(w *world) { w.recover(i, asReplace) })
+	l.add("recover"+name+" --replace", hasData, func(w *world) { w.replace(i) })
 	l.add("recover"+name+" --copy", func(w *world) bool { return hasData(w) && w.machines[i].listed == nil }, func(w *world) { w.recover(i, asCopy) })
 }
 
