@@ -216,3 +216,20 @@ func TestMergeOfACorrectedFile(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestMergeRefusesAColumnInPlaceOfItsKey(t *testing.T) {
+	const file = "Room,Views,Most\na,5,70"
+	url := servertest.Start(t).URL()
+	command := func(flag, key string) []string {
+		return []string{"-e", url, "import", "-", "--group", "{Room}", "--counter", "views=Views", "--counter", "peak=Most",
+			"--merge", "--merge-id", "day", "--sums", "*", flag, key}
+	}
+	mustRun(t, "", "-e", url, "set", "a", "peak=100", "views=1")
+	for _, flag := range []string{"--highest", "--lowest", "--if-missing", "--exclusive"} {
+		mustFail(t, `"Most" is a column`, file, command(flag, "Most")...)
+	}
+	mustRun(t, file, command("--highest", "peak")...)
+	if got := mustRun(t, "", "-e", url, "get", "a"); got != "peak\t100\nviews\t6\n" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -62,7 +62,7 @@ func (k Keys) CheckNamed(t *Table) error {
 	}
 	others := slices.Sorted(maps.Keys(unnamed))
 	if len(others) == 0 || slices.Contains(k.Sums, OtherKeys) {
-		return checkSpelling(absent, others)
+		return checkSpelling(absent, others, t.options.Layout)
 	}
 	return fmt.Errorf("no flag says how to merge these keys: %s\n"+
 		"Name counts and gifts in --sums, each like or poll in its own --exclusive, peaks and best scores in --highest or --lowest, "+
@@ -83,8 +83,13 @@ func (k Keys) CheckBest(t *Table) error {
 }
 
 // checkSpelling returns an error if a key that the file lacks may be meant as one that OtherKeys adds.
-func checkSpelling(absent, added []string) error {
+// layout may be nil.
+func checkSpelling(absent, added []string, layout *Layout) error {
 	for _, named := range absent {
+		if layout != nil && len(added) > 0 && indexOfColumn(layout.columns, named) >= 0 {
+			return fmt.Errorf("%s is a column, but no key of the file, so --sums '*' would add %s; name the keys of --counter instead of their columns",
+				hint.Shorten(named), listNames(added))
+		}
 		for _, key := range added {
 			if matches, _ := path.Match(named, key); matches || hint.IsTypo(strings.TrimSpace(named), key) {
 				return fmt.Errorf("the file has no key %s, and --sums '*' would add %s; write each key in full as the file does, or name %[2]s in --sums",
