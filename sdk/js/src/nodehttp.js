@@ -28,15 +28,14 @@ function builtinWebSocket() {
 }
 
 /**
- * Adds a dispatcher to the options of a fetch in Node.js. Without TLS, fetch speaks HTTP/1.1 anyway.
+ * Adds a dispatcher to the options of a fetch in Node.js.
  *
  * @template Init
- * @param {string} url
  * @param {Init} init
  * @returns {Init}
  */
-export function overHTTP1(url, init) {
-  return url.startsWith('https:') && builtinWebSocket() ? { ...init, dispatcher: http1Dispatcher() } : init
+export function withDispatcher(init) {
+  return builtinWebSocket() ? { ...init, dispatcher: http1Dispatcher() } : init
 }
 
 /** @returns {(new (url: string) => Connection) | undefined} undefined unless the global WebSocket is that of Node.js */
@@ -56,7 +55,7 @@ export function nodeWebSocketClass() {
 }
 
 /**
- * Returns a dispatcher that forwards to the current global one, with HTTP/2 off.
+ * Returns a dispatcher that forwards to the current global one, with HTTP/2 off, and leaves retries to the client.
  *
  * @param {(socket: unknown) => void} [upgraded] receives the socket of a WebSocket
  */
@@ -65,12 +64,36 @@ function http1Dispatcher(upgraded) {
   return {
     isMockActive: target.isMockActive, // fetch then passes the body in a form that a mock can match
     webSocketOptions: target.webSocketOptions,
-    /** @type {(options: object, handler: any) => boolean} */
+    /** @type {(options: {body?: unknown}, handler: any) => boolean} */
     dispatch(options, handler) {
-      if (upgraded) reportUpgrade(handler, upgraded)
-      return target.dispatch({ ...options, allowH2: false }, handler)
+      if (upgraded) {
+        reportUpgrade(handler, upgraded)
+        return target.dispatch({ ...options, allowH2: false }, handler)
+      }
+      explainDiscardedResponse(handler)
+      const body = options.body ?? (target.isMockActive ? null : emptyBody())
+      // With throwOnError, the interceptor retry would discard a node's refusal.
+      return target.dispatch({ ...options, body, allowH2: false, retryOptions: { throwOnError: false } }, handler)
     },
   }
+}
+
+/**
+ * Returns a body that sends nothing, but keeps undici from resending its request or merging it with
+ * another. A resent DELETE could fail definitely after it was applied, and a merged GET could miss a write.
+ */
+async function* emptyBody() {}
+
+// The errors by which the interceptor responseError and RetryAgent replace a response, without its body.
+const DISCARDED = new Set(['UND_ERR_RESPONSE', 'UND_ERR_REQ_RETRY'])
+
+/** @param {any} handler a DispatchHandler of undici */
+function explainDiscardedResponse(handler) {
+  const { onResponseError } = handler
+  /** @type {(controller: unknown, error: any) => unknown} */
+  handler.onResponseError = (controller, error) => onResponseError.call(handler, controller, DISCARDED.has(error?.code)
+    ? new Error(`undici's global dispatcher has discarded a response with status ${error.statusCode}; give the client its own fetch with another dispatcher`, { cause: error })
+    : error)
 }
 
 /**

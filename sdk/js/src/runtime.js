@@ -1,6 +1,6 @@
 // The part of platform.js for servers: Node.js, Deno, Bun, Next.js and Cloudflare Workers.
 
-import { overHTTP1 } from './nodehttp.js'
+import { withDispatcher } from './nodehttp.js'
 import { inWorkers } from './workers.js'
 
 export { nodeWebSocketClass } from './nodehttp.js'
@@ -34,7 +34,7 @@ export function inNextServer() {
  */
 export function globalFetch() {
   const forChanges = 'Deno' in globalThis ? denoFetch : 'Bun' in globalThis ? newBunFetch() : undefined
-  return (url, init) => (forChanges && init.body !== undefined && ('Idempotency-Key' in init.headers || url.includes('/v1/bulk')) ? forChanges : globalThis.fetch)(url, overHTTP1(url, init))
+  return (url, init) => (forChanges && init.body !== undefined && ('Idempotency-Key' in init.headers || url.includes('/v1/bulk')) ? forChanges : globalThis.fetch)(url, withDispatcher(init))
 }
 
 // Deno's errors have only a text.

@@ -3,11 +3,12 @@
 
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { once } from 'node:events'
+import { EventEmitter, once } from 'node:events'
+import http from 'node:http'
 import { test } from 'node:test'
-import { MockAgent, getGlobalDispatcher, setGlobalDispatcher } from 'undici'
+import { Agent, MockAgent, RetryAgent, getGlobalDispatcher, interceptors, setGlobalDispatcher } from 'undici'
 import { connect } from '../src/index.js'
-import { nodeWebSocketClass, overHTTP1 } from '../src/nodehttp.js'
+import { nodeWebSocketClass, withDispatcher } from '../src/nodehttp.js'
 
 // Nothing listens here, so only a mock can answer.
 const NODE = 'https://127.0.0.1:2'
@@ -19,6 +20,85 @@ function install(t, dispatcher) {
   setGlobalDispatcher(dispatcher)
   return dispatcher
 }
+
+/**
+ * Starts a server, and returns it with a client that calls it.
+ *
+ * @param {import('node:test').TestContext} t
+ * @param {http.RequestListener} [listener]
+ */
+async function serve(t, listener) {
+  const server = http.createServer(listener)
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const url = `http://127.0.0.1:${/** @type {import('node:net').AddressInfo} */ (server.address()).port}`
+  const tally = connect(url, { timeout: 60_000 })
+  t.after(() => {
+    server.close().closeAllConnections()
+    return tally.destroy()
+  })
+  return { server, url, tally }
+}
+
+/** @type {(status: number, code: string) => http.RequestListener} */
+const refusing = (status, code) => (_request, response) => {
+  response.writeHead(status, { 'Content-Type': 'application/problem+json' })
+  response.end(JSON.stringify({ type: `urn:tally:error:${code}`, code, status, definite: true }))
+}
+
+for (const [name, retrying] of Object.entries({
+  RetryAgent: () => new RetryAgent(new Agent(), { minTimeout: 1 }),
+  'the interceptor retry': () => new Agent().compose(interceptors.retry({ minTimeout: 1 })),
+})) {
+  test(`with ${name}, a refusal cannot hide that a node has received a removal`, async (t) => {
+    install(t, retrying())
+    const stop = new AbortController()
+    let count = 0
+    const { tally } = await serve(t, (request, response) => {
+      if (request.method !== 'DELETE') return void response.end()
+      count++
+      if (count === 1) return void request.socket.destroy()
+      if (count === 3) stop.abort() // the client retries after a refusal only if it is in doubt
+      refusing(403, 'forbidden')(request, response)
+    })
+    await assert.rejects(tally.withdrawAll('ann', { signal: stop.signal }), { definite: false })
+  })
+}
+
+test('with the interceptor retry, a write still learns why a node has refused it', async (t) => {
+  install(t, new Agent().compose(interceptors.retry()))
+  const { url } = await serve(t, refusing(429, 'rate_limited'))
+  const response = await fetch(url, withDispatcher({ method: 'POST', body: '{}' }))
+  assert.equal((await response.json()).code, 'rate_limited')
+})
+
+test('with the interceptor deduplicate, a read does not get the response to an earlier one', async (t) => {
+  const dispatched = new EventEmitter()
+  install(t, new Agent().compose(interceptors.deduplicate(), (dispatch) => (options, handler) => {
+    dispatched.emit('request')
+    return dispatch(options, handler)
+  }))
+  const { server, tally } = await serve(t)
+  /** @type {(response: http.ServerResponse, likes: string) => unknown} */
+  const answer = (response, likes) => response.end(JSON.stringify({ group: 'g', revision: 1, counters: { likes } }))
+  const first = tally.get('g')
+  const [, late] = await once(server, 'request')
+  server.on('request', (_request, response) => answer(response, '2'))
+  const sent = once(dispatched, 'request')
+  const second = tally.get('g')
+  await sent
+  answer(late, '1')
+  assert.deepEqual(await Promise.all([first, second]), [{ likes: 1 }, { likes: 2 }])
+})
+
+test('an error says what to do if the dispatcher discards refusals', async (t) => {
+  const { url } = await serve(t, refusing(503, 'no_leader'))
+  for (const dispatcher of [new Agent().compose(interceptors.responseError()), new RetryAgent(new Agent())]) {
+    await t.test(dispatcher.constructor.name, async (t) => {
+      install(t, dispatcher)
+      await assert.rejects(fetch(url, withDispatcher({})), (/** @type {any} */ { cause }) => /status 503.*its own fetch/.test(cause.message))
+    })
+  }
+})
 
 test('a mock that is installed after the client was created matches its write', async (t) => {
   const tally = connect(NODE)
@@ -39,20 +119,20 @@ test('requests and WebSockets reach the dispatcher of the plain fetch, with HTTP
     throw new Error('stopped by the test')
   }))
   await assert.rejects(fetch(`${NODE}/plain`))
-  await assert.rejects(fetch(`${NODE}/client`, overHTTP1(NODE, {})))
+  await assert.rejects(fetch(`${NODE}/client`, withDispatcher({})))
   const WebSocket = /** @type {any} */ (nodeWebSocketClass())
   await once(new WebSocket(`${NODE}/socket`), 'error')
   assert.deepEqual(seen, [['/plain', undefined, undefined], ['/client', undefined, false], ['/socket', 'websocket', false]])
 })
 
 test('the first call of a program that has not loaded undici gets a dispatcher', () => {
-  const program = `import { overHTTP1 } from ${JSON.stringify(new URL('../src/nodehttp.js', import.meta.url))}
-    process.stdout.write(Object.keys(overHTTP1('${NODE}', {})).join())`
+  const program = `import { withDispatcher } from ${JSON.stringify(new URL('../src/nodehttp.js', import.meta.url))}
+    process.stdout.write(Object.keys(withDispatcher({})).join())`
   assert.equal(execFileSync(process.execPath, ['--input-type=module', '--eval', program], { encoding: 'utf8' }), 'dispatcher')
 })
 
 test('an undici with another interface for dispatchers receives none', (t) => {
-  const dispatchers = () => ['dispatcher' in overHTTP1('https://127.0.0.1', {}), nodeWebSocketClass() !== undefined]
+  const dispatchers = () => ['dispatcher' in withDispatcher({}), nodeWebSocketClass() !== undefined]
   assert.deepEqual(dispatchers(), [true, true])
   const { undici } = process.versions
   t.after(() => Object.defineProperty(process.versions, 'undici', { value: undici }))
