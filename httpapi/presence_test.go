@@ -296,6 +296,49 @@ func TestOnlySilentSocketsWithAPresenceArePinged(t *testing.T) {
 	})
 }
 
+// A proxy takes all that the node sends, so a ping waits behind the updates that came before it.
+func TestSlowViewerStaysBehindABacklog(t *testing.T) {
+	const bytesPerSecond = 4000
+	onOneNode(t, nil, func(t *testing.T, _ *clustertest.Cluster, n *clustertest.Node, a *api) {
+		c := attendOnSocket(pipePort(t, a.handler, 0), "ann")
+		for i := range 20 {
+			n.Increase("g", fmt.Sprintf("%0100d", i), 1)
+		}
+		for id := 2; id < 22; id++ {
+			c.send(queryMessage(id, groupG))
+			c.want(fmt.Sprintf(`"id":%d`, id))
+		}
+		backlog := make(chan ws.Header, 10_000)
+		go func() {
+			defer close(backlog)
+			for header, err := ws.ReadHeader(c.raw); err == nil; header, err = ws.ReadHeader(c.raw) {
+				_, _ = io.CopyN(io.Discard, c.raw, header.Length) // after an error, the next read fails too
+				backlog <- header
+			}
+		}()
+		go func() {
+			for header := range backlog {
+				select {
+				case <-time.After(time.Duration(header.Length) * time.Second / bytesPerSecond):
+				case <-t.Context().Done():
+					return
+				}
+				if header.OpCode == ws.OpPing {
+					_, _ = c.raw.Write(ws.MustCompileFrame(ws.MaskFrame(ws.NewPongFrame(nil))))
+				}
+			}
+		}()
+		for range 100 {
+			n.Increase("g", fmt.Sprintf("%0100d", 0), 1)
+			time.Sleep(time.Second)
+		}
+		wantViewers(t, n, "room", 1)
+		if len(backlog) < 1000 {
+			t.Errorf("only %d frames wait, so the viewer is not slow", len(backlog))
+		}
+	})
+}
+
 func TestRemovedViewerIsNotBroughtBackByLeaving(t *testing.T) {
 	onOneNode(t, nil, func(t *testing.T, _ *clustertest.Cluster, n *clustertest.Node, a *api) {
 		for _, remove := range []string{"/v1/groups/room/counters/viewers/contributions/ann", "/v1/groups/room/counters/viewers"} {

@@ -184,7 +184,7 @@ func (s *socket) sendLocked(frames []byte) {
 	}
 	now := time.Now()
 	s.due = now.Add(progressInterval - jitter(progressJitter))
-	if s.presences > 0 && s.pings.take(now) {
+	if s.presences > 0 && s.pings.take(now, len(frames)) {
 		frames = appendFrame(slices.Clip(frames), ws.OpPing, nil)
 	}
 	if len(s.requests.running) > 0 && !s.blocked {

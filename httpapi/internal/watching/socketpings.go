@@ -20,6 +20,10 @@ const (
 	pingsMax    = 2
 	// silenceMax is the longest silence after which a viewer has left.
 	silenceMax = pingAfterMax + pingsMax*pongTimeout
+	// A ping can wait long behind the updates in a proxy's buffers. So a ping also follows every
+	// pingAfterBytes, at most once in pingIntervalMin, and a slow client answers as it works through them.
+	pingAfterBytes  = 16 << 10
+	pingIntervalMin = time.Second
 )
 
 // pings decides when to ping a client, and when its silence means that it has left.
@@ -27,18 +31,24 @@ type pings struct {
 	heard      time.Time // the client's last frame
 	unanswered int
 	due        time.Time // of the next ping at the latest, or of the end after pingsMax
+	last       time.Time // of the last ping
+	bytes      int       // sent since then
 }
 
 // hear notes a frame from the client. Any frame answers a ping.
-func (p *pings) hear(now time.Time) { *p = pings{heard: now, due: now.Add(pingAfterMax)} }
+func (p *pings) hear(now time.Time) { p.heard, p.unanswered, p.due = now, 0, now.Add(pingAfterMax) }
 
-// take reports whether a message that is sent now must carry a ping, and counts that ping.
-func (p *pings) take(now time.Time) bool {
+// take reports whether a message of this size that is sent now must carry a ping. Only pings that are
+// sent for a silence count as unanswered.
+func (p *pings) take(now time.Time, size int) bool {
+	p.bytes += size
 	early := p.unanswered == 0 && now.Sub(p.heard) >= pingAfter
-	if p.unanswered == pingsMax || now.Before(p.due) && !early {
+	if p.unanswered < pingsMax && (early || !now.Before(p.due)) {
+		p.unanswered, p.due = p.unanswered+1, now.Add(pongTimeout)
+	} else if p.bytes < pingAfterBytes || now.Sub(p.last) < pingIntervalMin {
 		return false
 	}
-	p.unanswered, p.due = p.unanswered+1, now.Add(pongTimeout)
+	p.last, p.bytes = now, 0
 	return true
 }
 
