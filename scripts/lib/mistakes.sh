@@ -32,7 +32,7 @@ skip_two_set_asides() {
     stops "$n" start-other-nodes
     printed "holds the data of n$n"
   done
-  refuses_writes 1 'stop the old nodes'
+  refuses_writes 1 'tally check.* say how to continue'
   shell 1 '! tally check'
   printed '^TALLY CRITICAL - n1 was restored .*next: .*stop the old nodes'
   old=$(grep -oE -- '--replace=[0-9a-f,]+' "$work/out" | head -n 1)
