@@ -233,3 +233,14 @@ func TestMergeRefusesAColumnInPlaceOfItsKey(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestMergeAcceptsAnEmptyColumnThatIsNamedLikeItsKey(t *testing.T) {
+	url := servertest.Start(t).URL()
+	for _, flag := range []string{"--highest", "--lowest", "--if-missing", "--exclusive"} {
+		mustRun(t, "Room,Views,Stock\na,5,", "-e", url, "import", "-", "--group", "{Room}", "--counter", "views=Views", "--counter", "stock=Stock",
+			"--merge", "--merge-id", "day"+flag, "--sums", "*", flag, "stock")
+	}
+	if got := mustRun(t, "", "-e", url, "get", "a"); got != "views\t20\n" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -86,7 +86,7 @@ func (k Keys) CheckBest(t *Table) error {
 // layout may be nil.
 func checkSpelling(absent, added []string, layout *Layout) error {
 	for _, named := range absent {
-		if layout != nil && len(added) > 0 && indexOfColumn(layout.columns, named) >= 0 {
+		if layout != nil && len(added) > 0 && layout.isOnlyColumn(named) {
 			return fmt.Errorf("%s is a column, but no key of the file, so --sums '*' would add %s; name the keys of --counter instead of their columns",
 				hint.Shorten(named), listNames(added))
 		}

@@ -116,6 +116,13 @@ func (l *Layout) use(c column) int {
 	return at
 }
 
+// isOnlyColumn reports whether a name is that of a column, and no counter's key. A key is often named like
+// its column, and a file lacks it if that column is empty.
+func (l *Layout) isOnlyColumn(name string) bool {
+	hasKey := func(c counterColumn) bool { return slices.Equal(c.key.texts, []string{name}) }
+	return indexOfColumn(l.columns, name) >= 0 && !slices.ContainsFunc(l.counters, hasKey)
+}
+
 // fill returns the name for a row. An empty cell is an error, because the rows that have one would
 // share a name, and are usually totals or things without an ID.
 func (l *Layout) fill(t template, cells []string) (string, error) {
