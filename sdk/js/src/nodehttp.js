@@ -15,6 +15,8 @@ const CLOSING_MS = 5000
 const UNDICI_MIN = 8
 // Node.js has no API for the global dispatcher. test/nodehttp.test.js fails if it uses another symbol.
 const GLOBAL_DISPATCHER = Symbol.for('undici.globalDispatcher.2')
+// A program can replace the global fetch by that of an earlier undici package, which uses this one.
+const LEGACY_DISPATCHER = Symbol.for('undici.globalDispatcher.1')
 
 const globalDispatcher = () => Reflect.get(globalThis, GLOBAL_DISPATCHER)
 
@@ -61,8 +63,10 @@ export function nodeWebSocketClass() {
  */
 function http1Dispatcher(upgraded) {
   const target = globalDispatcher()
+  const legacy = Reflect.get(globalThis, LEGACY_DISPATCHER)
+  const isMockActive = target.isMockActive || legacy?.isMockActive
   return {
-    isMockActive: target.isMockActive, // fetch then passes the body in a form that a mock can match
+    isMockActive, // fetch then passes the body in a form that a mock can match
     webSocketOptions: target.webSocketOptions,
     /** @type {(options: {body?: unknown}, handler: any) => boolean} */
     dispatch(options, handler) {
@@ -70,10 +74,11 @@ function http1Dispatcher(upgraded) {
         reportUpgrade(handler, upgraded)
         return target.dispatch({ ...options, allowH2: false }, handler)
       }
-      explainDiscardedResponse(handler)
-      const body = options.body ?? (target.isMockActive ? null : emptyBody())
+      const isLegacy = !handler.onRequestStart
+      if (!isLegacy) explainDiscardedResponse(handler)
+      const body = options.body ?? (isMockActive ? null : emptyBody())
       // With throwOnError, the interceptor retry would discard a node's refusal.
-      return target.dispatch({ ...options, body, allowH2: false, retryOptions: { throwOnError: false } }, handler)
+      return (isLegacy ? legacy : target).dispatch({ ...options, body, allowH2: false, retryOptions: { throwOnError: false } }, handler)
     },
   }
 }

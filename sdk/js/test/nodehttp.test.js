@@ -125,6 +125,30 @@ test('requests and WebSockets reach the dispatcher of the plain fetch, with HTTP
   assert.deepEqual(seen, [['/plain', undefined, undefined], ['/client', undefined, false], ['/socket', 'websocket', false]])
 })
 
+test('a global fetch from an older undici package reaches the node', async (t) => {
+  // Such a fetch uses the dispatcher that it is given, with a handler of the earlier interface.
+  t.mock.method(globalThis, 'fetch', (/** @type {string} */ url, /** @type {any} */ { method, dispatcher }) => new Promise((resolve, reject) => {
+    const { origin, pathname: path } = new URL(url)
+    /** @type {Uint8Array<ArrayBuffer>[]} */
+    const chunks = []
+    dispatcher.dispatch({ origin, path, method, body: null }, {
+      onConnect() {},
+      onHeaders: () => true,
+      onData: (/** @type {Uint8Array<ArrayBuffer>} */ chunk) => chunks.push(chunk),
+      onComplete: () => resolve(new Response(new Blob(chunks))),
+      onError: reject,
+    })
+  }))
+  const { url } = await serve(t, (_request, response) => response.end('answered'))
+  assert.equal(await (await fetch(url, withDispatcher({ method: 'GET' }))).text(), 'answered')
+})
+
+test('a mock from an older undici package gets a body that it can match', (t) => {
+  install(t, new Agent())
+  Reflect.set(globalThis, Symbol.for('undici.globalDispatcher.1'), { isMockActive: true })
+  assert.equal(withDispatcher(/** @type {any} */ ({})).dispatcher.isMockActive, true)
+})
+
 test('the first call of a program that has not loaded undici gets a dispatcher', () => {
   const program = `import { withDispatcher } from ${JSON.stringify(new URL('../src/nodehttp.js', import.meta.url))}
     process.stdout.write(Object.keys(withDispatcher({})).join())`
