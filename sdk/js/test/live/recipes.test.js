@@ -202,6 +202,7 @@ test('a room that is still open', needsCluster, async (t) => {
       ['2030-01-07T03:00:00Z', 'America/St_Johns', 'board:2030-01-06T23-03:30 board:2030-01-06 board:2030-W1'],
     ]) assert.equal(Object.values(boardsAt(time, zone)).join(' '), names)
     for (const time of ['2030-01-06 17:30:00', 1893951000, null]) assert.throws(() => boardsAt(time, 'Asia/Shanghai'), /needs a time zone/)
+    assert.throws(() => boardsAt('2030-01-06T17:30:00Z', undefined), /audience's time zone/)
   })
 })
 
