@@ -77,8 +77,9 @@ function http1Dispatcher(upgraded) {
       const isLegacy = !handler.onRequestStart
       if (!isLegacy) explainDiscardedResponse(handler)
       const body = options.body ?? (isMockActive ? null : emptyBody())
-      // With throwOnError, the interceptor retry would discard a node's refusal.
-      return (isLegacy ? legacy : target).dispatch({ ...options, body, allowH2: false, retryOptions: { throwOnError: false } }, handler)
+      // The interceptor retry would discard a node's refusal, and in undici 7 resend even this body.
+      const retryOptions = { throwOnError: false, maxRetries: 0 }
+      return (isLegacy ? legacy : target).dispatch({ ...options, body, allowH2: false, retryOptions }, handler)
     },
   }
 }

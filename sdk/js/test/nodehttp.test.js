@@ -71,6 +71,17 @@ test('with the interceptor retry, a write still learns why a node has refused it
   assert.equal((await response.json()).code, 'rate_limited')
 })
 
+// In undici 7, it would also resend a request whose body has been read.
+test('the interceptor retry makes no second attempt', async (t) => {
+  let attempts = 0
+  install(t, new Agent().compose((dispatch) => (options, handler) => {
+    attempts++
+    return dispatch(options, handler)
+  }, interceptors.retry({ minTimeout: 1 })))
+  await assert.rejects(fetch(NODE, withDispatcher({})))
+  assert.equal(attempts, 1)
+})
+
 test('with the interceptor deduplicate, a read does not get the response to an earlier one', async (t) => {
   const dispatched = new EventEmitter()
   install(t, new Agent().compose(interceptors.deduplicate(), (dispatch) => (options, handler) => {
