@@ -18,6 +18,7 @@ func TestConsumerContinuesAfterARecovery(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	dir := t.TempDir()
+	purpose := server.Purpose{Replace: true} // lists each cluster that has run
 	// run starts the node, adds ten changes, and passes a client to use.
 	run := func(use func(*client.Client)) {
 		url, stop := startNode(func(c *server.Config) { c.DataDir, c.History = dir, time.Hour })
@@ -29,6 +30,9 @@ func TestConsumerContinuesAfterARecovery(t *testing.T) {
 			_, err := c.Increase(ctx, "use:a", map[string]int64{"n": 1})
 			must(err)
 		}
+		cluster, err := c.Cluster(ctx)
+		must(err)
+		purpose.IDs = append(purpose.IDs, cluster.ClusterID)
 		use(c)
 	}
 	var cursor string
@@ -42,7 +46,7 @@ func TestConsumerContinuesAfterARecovery(t *testing.T) {
 		must(os.Remove(file))
 	}
 	for _, total := range []int64{20, 30} {
-		if r, err := server.Recover(ctx, dir, server.Purpose{Replace: true}, false); err != nil || !strings.HasPrefix(r.History, "kept; cursors up to") {
+		if r, err := server.Recover(ctx, dir, purpose, false); err != nil || !strings.HasPrefix(r.History, "kept; cursors up to") {
 			t.Fatalf("the history is %q: %v", r.History, err)
 		}
 		run(func(c *client.Client) {
