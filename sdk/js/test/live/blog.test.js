@@ -10,6 +10,7 @@ import { launch, missingForBrowser } from './chromium.js'
 import { Cluster, skipFor } from './cluster.js'
 import { startExample } from './example.js'
 import { record } from './recorder.js'
+import { eventually } from './site.js'
 
 test('the blog loads with seven requests, and counts each view and like once', skipFor(missingForBrowser()), async (t) => {
   const starting = startExample('blog', '--empty')
@@ -22,7 +23,8 @@ test('the blog loads with seven requests, and counts each view and like once', s
   t.after(() => reader.destroy())
 
   /**
-   * Waits until the pages show these numbers for the first posts, and then asks a node.
+   * Waits until the pages show these numbers for the first posts, and until a node has them too.
+   * A page shows its own like before it has sent it.
    *
    * @param {import('playwright-core').Page[]} pages
    * @param {string} key
@@ -32,8 +34,10 @@ test('the blog loads with seven requests, and counts each view and like once', s
     for (const page of pages) {
       await page.waitForFunction(({ key, values }) => values.every((value, i) => document.querySelectorAll(`.${key}`)[i]?.textContent === String(value)), { key, values })
     }
-    const { results } = await reader.query(values.map((_, i) => ({ group: POSTS[i].group })))
-    assert.deepEqual(results.map((/** @type {any} */ { counters }) => counters[key]), values)
+    await eventually(async () => {
+      const { results } = await reader.query(values.map((_, i) => ({ group: POSTS[i].group })))
+      assert.deepEqual(results.map((/** @type {any} */ { counters }) => counters[key]), values)
+    })
   }
 
   /**
