@@ -3,6 +3,8 @@ package lifecycle_test
 import (
 	"flag"
 	"fmt"
+	"reflect"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -195,11 +197,13 @@ func (s *search) visit(w *world, depth int) string {
 	if depth == 0 {
 		return ""
 	}
+	var tried []*world // many commands are refused, or mean the same
 	for _, e := range s.events {
 		next := *w
-		if !e.apply(&next) {
+		if !e.apply(&next) || slices.ContainsFunc(tried, func(other *world) bool { return reflect.DeepEqual(other, &next) }) {
 			continue
 		}
+		tried = append(tried, &next)
 		if problem := s.visit(&next, depth-1); problem != "" {
 			return ", " + e.name + problem
 		}
@@ -227,6 +231,8 @@ func newSearch() *search { return &search{events: allEvents(), repaired: map[str
 // TestSearch tries every short sequence of events in each situation. It checks each decision against what the
 // operator has declared, and after each event that an operator can repair the cluster.
 func TestSearch(t *testing.T) {
+	gcPercent := debug.SetGCPercent(1000) // the heap is so small that collections would take a third of the time
+	t.Cleanup(func() { debug.SetGCPercent(gcPercent) })
 	for i, situation := range situations {
 		variants := len(layouts) * len(orders)
 		for k := range variants {
