@@ -255,12 +255,16 @@ func TestSearch(t *testing.T) {
 	}
 }
 
-// Only the deepest search reaches the sequence that needs all of calmAfter.
-func TestSlowestReplacement(t *testing.T) {
-	const events = "restore n4 --replace=A, crash before a save n4, n3 moves to the cluster of n4"
-	for _, layout := range layouts {
-		if problem := newSearch().run(layout, events, noBug, 0); problem != "" {
-			t.Errorf("%s: %s", layout, problem)
+// Only the deepest search reaches these sequences.
+func TestLongSequences(t *testing.T) {
+	for _, events := range []string{
+		"restore n4 --replace=A, crash before a save n4, n3 moves to the cluster of n4", // it needs all of calmAfter
+		stepThree + ", start n2, start n4, restore n1 --replace=A",                      // a majority loses the founder as it joins
+	} {
+		for _, layout := range layouts {
+			if problem := newSearch().run(layout, events, noBug, 0); problem != "" {
+				t.Errorf("%s: %s", layout, problem)
+			}
 		}
 	}
 }

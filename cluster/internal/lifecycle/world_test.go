@@ -482,6 +482,7 @@ func (w *world) admit(i int, via string) error {
 	}
 	m.cluster = leader.cluster
 	w.replicate(at)
+	w.exchange(at) // Membership.promote asks for a node's status before it gives it a vote
 	return nil
 }
 
