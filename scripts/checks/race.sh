@@ -4,7 +4,7 @@
 # These tests compute for seconds on one goroutine. The race detector would
 # slow them down, and find nothing that other tests do not show it.
 without_race="TestOnce|TestOnceAgainstTheModel|TestOnceFindsMistakes|TestBytes|TestDeletedGroupsFreeTheirMemory"
-without_race+="|TestRefusedBatchesKeepNoMemory|TestMemoryOfAUser"
+without_race+="|TestRefusedBatchesKeepNoMemory|TestMemoryOfAUser|TestSearch"
 
 # Only the race detector needs cgo, not the programs that tests build. By default it lets each
 # process sleep for a second before it exits, and the tests start hundreds.
