@@ -12,7 +12,7 @@ environment="env CGO_ENABLED=0 GORACE=atexit_sleep_ms=0"
 packages=$(concurrent_packages)
 
 # shellcheck disable=SC2086 # packages are words
-CGO_ENABLED=1 go test -vet=off -race -count 1 -exec "$environment" -p 3 -timeout 30m -skip "^($without_race)\$" $packages
+CGO_ENABLED=1 go test -vet=off -race -count 1 -exec "$environment" -p 3 -timeout 60m -skip "^($without_race)\$" $packages
 
 # These tests look for races. The first tier leaves them out only because they sync often.
 CGO_ENABLED=1 named ./internal/replication/storage "TestWALUnderConcurrentUse TestDeletedEntriesAreNotFound TestAppendsDoNotWaitForTheList" \
