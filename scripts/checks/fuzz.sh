@@ -4,8 +4,9 @@ export TEST_TIER=all
 
 fuzz() { # $1: target, $2: folder
   local output
+  # By default, the fuzzer may shrink one new input for a minute, which would leave no time to try others.
   output=$(cd "$2" && GODEBUG=fuzzseed=$(first_seed) "$program" -test.run '^$' -test.fuzz "^$1\$" \
-    -test.fuzztime "${fuzz_time:-1s}" -test.parallel 1 -test.fuzzcachedir "$TEST_WORK/inputs/$2" 2>&1) &&
+    -test.fuzztime "${fuzz_time:-1s}" -test.fuzzminimizetime 10x -test.parallel 1 -test.fuzzcachedir "$TEST_WORK/inputs/$2" 2>&1) &&
     { echo "$1: $(grep '^fuzz: ' <<<"$output" | tail -n 1)"; return; }
   echo "in $2: $output"
   return 1
