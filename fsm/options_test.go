@@ -26,7 +26,7 @@ func TestEveryOptionIsDrawn(t *testing.T) {
 			}
 		}
 		if len(missing) > 0 {
-			t.Errorf("operations in model_test.go never gives %s the options %q; draw them, and teach them to the model", info.Word, missing)
+			t.Errorf("operations in model_generators_test.go never gives %s the options %q; draw them, and teach them to the model", info.Word, missing)
 		}
 	}
 }
@@ -63,7 +63,7 @@ func TestEveryFieldHasAnEffect(t *testing.T) {
 		case drawn:
 			t.Errorf("the state machine ignores Operation.%s; apply it in op_*.go", name)
 		default:
-			t.Errorf("operations in model_test.go never draws Operation.%s; draw it, and teach it to the model", name)
+			t.Errorf("operations in model_generators_test.go never draws Operation.%s; draw it, and teach it to the model", name)
 		}
 	}
 }
