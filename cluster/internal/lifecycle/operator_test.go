@@ -2,6 +2,7 @@ package lifecycle_test
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/hashicorp/raft"
@@ -67,6 +68,9 @@ func (w *world) recover(i int, typed lifecycle.Purpose) {
 	if w.bug == inheritsIDs && len(replaces) > 0 && len(m.residents()) > 0 {
 		replaces = slices.Concat(replaces, m.residents()[0].Replaces)
 	}
+	if m.cluster == 0 && m.layout == "peers" { // a restore adds no suffix to the ID, unlike an empty start
+		m.id = fmt.Sprint("n", i+1)
+	}
 	w.clusters++
 	w.newIncarnation(m)
 	index := uint64(w.now.Add(-w.behind).UnixMicro())
@@ -96,6 +100,17 @@ func (w *world) replace(i int) {
 func (w *world) configure(i int, layout string, listed ...string) {
 	m := &w.machines[i]
 	m.running, m.layout, m.listed = false, layout, listed
+}
+
+// move restarts a node at another address, which replaces its old one in its settings.
+func (w *world) move(i int, to string) {
+	m := &w.machines[i]
+	if at := slices.Index(m.listed, m.address); at >= 0 {
+		m.listed = slices.Clone(m.listed)
+		m.listed[at] = to
+	}
+	m.address = to
+	w.start(i)
 }
 
 // joinAnew empties a machine, and lets it join through some addresses under a new ID.

@@ -95,6 +95,7 @@ var actions = map[string]func(c call){
 		_, err := c.n.TryRecover(c.purpose())
 		c.begin(err)
 	},
+	"recover N as offered": call.recoverAsOffered,
 	"move the oldest folder back on N": func(c call) {
 		c.setAside(c.n)
 		old := c.n.Disk().Old
@@ -117,7 +118,7 @@ var actions = map[string]func(c call){
 	"N gets X":                        func(c call) { c.configure(c.n, c.text[2:]) },
 	"N gets X N":                      func(c call) { c.configure(c.n, c.text[2:], c.nodes[1:]...) },
 	"N gets X N and restarts":         func(c call) { c.configure(c.n, c.text[2:], c.nodes[1:]...); c.start(c.n) },
-	"N gets the address of N":         func(c call) { c.n.Configure(func(s *server.Config) { s.PeerAddr = address(c.nodes[1]) }); c.start(c.n) },
+	"N gets the address of N":         func(c call) { c.move(c.n, address(c.nodes[1])) },
 	"N gets a foreign certificate":    func(c call) { c.certify(c.n) },
 	"N gets its own certificate back": func(c call) { c.untrusted = nil },
 	"remove N":                        func(c call) { c.remove(c.n) },
@@ -202,6 +203,20 @@ func (r *rack) configure(n *node, layout string, listed ...*node) {
 	})
 }
 
+// move restarts a node at another address, which replaces its old one in all of its settings.
+func (r *rack) move(n *node, to string) {
+	n.Configure(func(s *server.Config) {
+		if at := slices.Index(s.Peers, s.PeerAddr); at >= 0 {
+			s.Peers[at] = to
+		}
+		if at := slices.Index(s.InitialCluster, server.Member{ID: s.NodeID, PeerAddr: s.PeerAddr}); at >= 0 {
+			s.InitialCluster[at].PeerAddr = to
+		}
+		s.PeerAddr = to
+	})
+	r.start(n)
+}
+
 // joinAnew empties a machine, and lets it join through others under a new ID.
 func (r *rack) joinAnew(n *node, through ...*node) {
 	r.serial++
@@ -255,6 +270,18 @@ func (c call) purpose() lifecycle.Purpose {
 		}
 	}
 	return purpose
+}
+
+// recoverAsOffered recovers a node with --replace. If the command asks for IDs, it takes the longest offer.
+func (c call) recoverAsOffered() {
+	c.stop(c.n)
+	purpose := c.purpose()
+	_, err := c.n.TryRecover(purpose)
+	if doubt, ok := errors.AsType[*lifecycle.PurposeError](err); ok {
+		purpose.IDs = doubt.Choices[len(doubt.Choices)-1]
+		_, err = c.n.TryRecover(purpose)
+	}
+	c.begin(err)
 }
 
 // begin starts the node of a new cluster, unless its command has failed.

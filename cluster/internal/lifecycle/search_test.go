@@ -63,7 +63,8 @@ func (l *eventList) addCommands(i int) {
 	l.add("restore"+name+" --replace=OWN", isLater, func(w *world) { w.restore(i, naming(short(w.machines[i].cluster))) })
 	l.add("recover"+name+" --replace=A", isLater, func(w *world) { w.recover(i, naming(short(production))) })
 	l.add("restore"+name+" --copy", isFree, func(w *world) { w.restore(i, asCopy) })
-	l.add("recover"+name+" --replace", hasData, func(w *world) { w.replace(i) })
+	l.add("recover"+name+" --replace", hasData, func(w *world) { w.recover(i, asReplace) })
+	l.add("recover"+name+" as offered", hasData, func(w *world) { w.replace(i) })
 	l.add("recover"+name+" --copy", func(w *world) bool { return hasData(w) && w.machines[i].listed == nil }, func(w *world) { w.recover(i, asCopy) })
 }
 
@@ -101,10 +102,7 @@ func (l *eventList) addMoves() {
 	})
 	l.add("n3 becomes a test machine", func(w *world) bool { return w.machines[n3].isHome }, leave)
 	l.add("n3 moves to the cluster of n4", isTest, func(w *world) { leave(w); w.joinAnew(n3, addresses[n4]) })
-	l.add("n4 gets the address of n3", func(w *world) bool { return isTest(w) && !w.machines[n3].running }, func(w *world) {
-		w.machines[n4].address = addresses[n3]
-		w.start(n4)
-	})
+	l.add("n4 gets the address of n3", func(w *world) bool { return isTest(w) && !w.machines[n3].running }, func(w *world) { w.move(n4, addresses[n3]) })
 	for _, layout := range layouts {
 		name, configure := "n4 gets --"+layout+" n1 n2 n4", func(w *world) { w.configure(n4, layout, addresses[0], addresses[1], addresses[n4]) }
 		l.add(name, func(w *world) bool { return isApart(w) && !w.machines[n4].isHome && !isTest(w) }, configure)
