@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"tally/counter"
@@ -15,7 +16,7 @@ import (
 // must be as it was at some moment between the revision of its page and the end of the call. If a
 // group is left out, it must have been absent at such a moment.
 func TestListWhileGroupsChange(t *testing.T) {
-	const groups, entries, limit = 300, 3000, 120
+	const groups, entriesMin, pagesMin, limit = 300, 3000, 10, 120
 	random := rand.New(rand.NewPCG(1, 2))
 	n := newNode(t, fsm.Config{})
 	id := func(i int) string { return fmt.Sprintf("g%03d", i) }
@@ -39,6 +40,7 @@ func TestListWhileGroupsChange(t *testing.T) {
 		until uint64 // the revision after the call
 	}
 	var listings []listing
+	var pages atomic.Int64
 	done := make(chan struct{})
 	var reader sync.WaitGroup
 	reader.Go(func() {
@@ -50,12 +52,13 @@ func TestListWhileGroupsChange(t *testing.T) {
 			}
 			page := n.List("g", after, limit, true)
 			listings = append(listings, listing{after, page, n.AppliedIndex()})
+			pages.Add(1)
 			if after = ""; page.More {
 				after = page.Groups[len(page.Groups)-1].Group
 			}
 		}
 	})
-	for range entries {
+	for entries := 0; entries < entriesMin || pages.Load() < pagesMin; entries++ {
 		change(random.IntN(groups))
 	}
 	close(done)
@@ -85,9 +88,6 @@ func TestListWhileGroupsChange(t *testing.T) {
 				t.Fatalf("the page after %q of revisions %d to %d has %+v; the states of %s were %v", l.after, l.page.Revision, l.until, one, id(i), states)
 			}
 		}
-	}
-	if len(listings) < 10 {
-		t.Errorf("%d pages: the test does not test", len(listings))
 	}
 }
 

@@ -132,6 +132,7 @@ func TestRoundTripsAreReported(t *testing.T) {
 func TestOnlyNeedlessElectionsAreNamed(t *testing.T) {
 	playQuickly(t, func(s *scene) {
 		s.Node("n1").Restart()
+		time.Sleep(2 * time.Second) // a node that learns of the restart later would blame it for its lost leadership
 		s.transferAround()
 		s.stallLeader()
 		s.stallLeader()
