@@ -16,7 +16,8 @@ import (
 // must be as it was at some moment between the revision of its page and the end of the call. If a
 // group is left out, it must have been absent at such a moment.
 func TestListWhileGroupsChange(t *testing.T) {
-	const groups, entriesMin, pagesMin, limit = 300, 3000, 10, 120
+	const groups, limit = 300, 120
+	const entriesMin, entriesMax, pagesMin = 3000, 300_000, 10
 	random := rand.New(rand.NewPCG(1, 2))
 	n := newNode(t, fsm.Config{})
 	id := func(i int) string { return fmt.Sprintf("g%03d", i) }
@@ -58,7 +59,10 @@ func TestListWhileGroupsChange(t *testing.T) {
 			}
 		}
 	})
-	for entries := 0; entries < entriesMin || pages.Load() < pagesMin; entries++ {
+	for entries := range entriesMax {
+		if entries >= entriesMin && pages.Load() >= pagesMin { // the reader may start late on a busy machine
+			break
+		}
 		change(random.IntN(groups))
 	}
 	close(done)
@@ -88,6 +92,9 @@ func TestListWhileGroupsChange(t *testing.T) {
 				t.Fatalf("the page after %q of revisions %d to %d has %+v; the states of %s were %v", l.after, l.page.Revision, l.until, one, id(i), states)
 			}
 		}
+	}
+	if len(listings) < pagesMin {
+		t.Errorf("%d pages: the test does not test", len(listings))
 	}
 }
 

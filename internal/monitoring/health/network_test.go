@@ -132,7 +132,9 @@ func TestRoundTripsAreReported(t *testing.T) {
 func TestOnlyNeedlessElectionsAreNamed(t *testing.T) {
 	playQuickly(t, func(s *scene) {
 		s.Node("n1").Restart()
-		time.Sleep(2 * time.Second) // a node that learns of the restart later would blame it for its lost leadership
+		// The nodes ask for each other's status once a second. If one learned of the restart only after it
+		// had lost its leadership, it would take the restart for the cause, and not count that election.
+		time.Sleep(2 * time.Second)
 		s.transferAround()
 		s.stallLeader()
 		s.stallLeader()
